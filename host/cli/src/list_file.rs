@@ -19,12 +19,13 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::files::{read_text, unify_line_ends};
 pub use commands::skipped_lines::SkippedLines;
-use kernel::members::list::rows::{InputRow, ListRow, has_unchecked_scheme, prepare};
+use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::members::list::rows::{InputRow, ListRow, Skip, has_unchecked_scheme, prepare};
 
 pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
 use self::skipped::Reason;
-pub use self::skipped::unreadable_rows;
+pub use self::skipped::unusable_rows;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;
@@ -132,6 +133,14 @@ impl ListFile {
             let row = InputRow { url: url.into(), id: layout.id(&record), labels: layout.labels(&record) };
             if is_active.is_none() && !has_unchecked_scheme(url) {
                 Reason::UnknownSwitch.skip(record.line, &mut list.skipped);
+                list.unreadable_ids.extend(row.intended_id());
+                continue;
+            }
+
+            // Supers of earlier releases take any unknown scheme for one that is left out on purpose.
+            if Endpoint::parse_url(url, "") == Err(ServiceError::Scheme) && !has_unchecked_scheme(url) {
+                let typo = Skip::Url(ServiceError::Scheme);
+                list.skipped.add(typo.code(), &typo.to_string(), record.line);
                 list.unreadable_ids.extend(row.intended_id());
                 continue;
             }

@@ -74,7 +74,7 @@ fn a_list_is_checked_without_a_cluster() {
     let output = check(&[]);
     let text = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains("first variable") && text.contains("1 row is unreadable, in line 2"), "{text}");
+    assert!(text.contains("first variable") && text.contains("1 row is unusable, in line 2"), "{text}");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     assert!(refusal("nodes sync list.csv --yes").contains("1 node keeps its old URL and labels: `other`"));
     write_list(&[&rows[..], &["new,htps://new.example,DE".into()]].concat());
     let text = refusal("nodes sync list.csv --yes");
-    assert!(text.contains("1 row is unreadable, in line 5") && !text.contains("become public"), "{text}");
+    assert!(text.contains("1 row is unusable, in line 5") && !text.contains("become public"), "{text}");
 
     let before = member("other");
     write_list(&rows[..1]);
@@ -264,4 +264,8 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     std::fs::write(home.join("twins"), format!("{plain}/one\n{plain}/two\n")).unwrap();
     ok("nodes sync twins --list twins --yes");
     assert!(ok("nodes --list twins --config node.toml").contains(&format!("{plain}/two")));
+
+    std::fs::write(home.join("shared"), format!("{plain}/three\n{plain}/%74wo\n")).unwrap();
+    let text = refusal("nodes sync shared --list shared --yes");
+    assert!(text.contains("1 added") && text.contains("1 row is unusable, in line 2"), "{text}");
 }

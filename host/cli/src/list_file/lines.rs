@@ -9,6 +9,10 @@ use super::{FORMS, ReadingOptions, Record, Records, columns};
 pub const DEBIAN_RECIPE: &str = r#"awk -v RS= -F'\n' 'BEGIN {print "url,country"} {split("", f); for (i = NF; i; i--) {split($i, w, " "); f[w[1]] = w[2]}} "Archive-http:" in f {print "http://" f["Site:"] f["Archive-http:"] "," f["Country:"]}' Mirrors.masterlist >debian.csv"#;
 pub const GENTOO_RECIPE: &str = r#"awk -F'[<>]' 'BEGIN {print "url,country"} /<!--/ {off = 1} !off && /<mirrorgroup/ {c = $0; sub(/.* country="/, "", c); sub(/".*/, "", c)} !off && /<uri/ {print $3 "," c} /-->/ {off = 0}' distfiles.xml >gentoo.csv"#;
 
+/// Lists have URLs in these fields that are no services. Any other field may be a mistyped `Server`, or a mirror's name.
+const OTHER_FIELDS: [&str; 10] =
+    ["homepage", "website", "sponsor", "maintainer", "contact", "source", "documentation", "comment", "note", "gpgkey"];
+
 /// A URL with the rest of its line.
 struct Found<'a> {
     before: &'a str,
@@ -67,15 +71,28 @@ fn uncomment(line: &str) -> (&str, bool) {
     (end.and_then(|end| line.get(..end)).unwrap_or(line), is_comment)
 }
 
+/// Whether a word may be what a typo has left of a URL, unlike `Europe:`, `U.S.A.` or `Asia/Pacific`.
+fn is_like_address(word: &str) -> bool {
+    let has_part = |length, is_part: fn(&[u8]) -> bool| word.as_bytes().windows(length).any(is_part);
+    let has_scheme = word.contains(":/") || word.contains("//");
+    let has_domain =
+        has_part(3, |part| matches!(part, [b'.', b'a'..=b'z' | b'A'..=b'Z', next] if next.is_ascii_alphanumeric()));
+    let has_port = has_part(3, |part| matches!(part, [last, b':', b'0'..=b'9'] if !last.is_ascii_digit()));
+    let has_ip = word.split('.').skip(1).filter(|part| part.starts_with(|c: char| c.is_ascii_digit())).count() >= 3;
+    has_scheme || has_domain || has_port || has_ip
+}
+
 fn read_line(line: &str) -> Result<Found<'_>, Reason> {
-    // A mistyped URL still has a dot, a colon or a slash within it, unlike a heading such as `Europe:`.
-    let has_address = line.trim_end().trim_end_matches(['.', ':']).contains(['.', ':', '/']);
-    let found = Found::first_in(line).ok_or(if has_address { Reason::NoUrl } else { Reason::Heading })?;
+    let has_address = || line.split_whitespace().any(is_like_address);
+    let found = Found::first_in(line).ok_or_else(|| if has_address() { Reason::NoUrl } else { Reason::Heading })?;
+    if found.field().is_some_and(|name| OTHER_FIELDS.iter().any(|known| known.eq_ignore_ascii_case(name.trim()))) {
+        return Err(Reason::OtherField);
+    }
     if found.after.contains("://") {
         return Err(Reason::SeveralUrls);
     }
     if found.field().is_some_and(|name| columns::url_rank(name, &ReadingOptions::default()).is_none()) {
-        return Err(Reason::OtherField);
+        return Err(Reason::UnknownField);
     }
     Ok(found)
 }

@@ -3,32 +3,29 @@
 use commands::skipped_lines::SkippedLines;
 use commands::text::pluralize;
 
-/// The codes of the reasons, also of the kernel's, that are no mistake in the file. Any other one makes a row unreadable.
-const HARMLESS_CODES: [&str; 14] = [
-    // The row is left out on purpose.
+/// The codes of the reasons, also of the kernel's, for which a row is left out on purpose. Any other one is a failure.
+const INTENDED_CODES: [&str; 11] = [
+    // The file names no further service that can be checked.
     "commented",
     "inactive",
     "heading",
+    "other_field",
     "other_scheme",
     "other_protocol",
     "has_tls_twin",
     "repeated_url",
-    // The row is valid, but the cluster has another use for its URL or id.
-    "endpoint_taken",
-    "claimed_elsewhere",
-    "moves_claimed",
+    // An operator or the owner has taken the node off the list.
     "taken_over",
-    "id_in_use",
     "expelled",
     "retired",
 ];
 
-/// Counts the rows that need a correction, in words; `None` if there are none.
-pub fn unreadable_rows(skipped: &SkippedLines) -> Option<String> {
-    let lines = skipped.lines_except(&HARMLESS_CODES);
+/// Counts the rows that are unreadable or that the cluster refuses, in words; `None` if there are none.
+pub fn unusable_rows(skipped: &SkippedLines) -> Option<String> {
+    let lines = skipped.lines_except(&INTENDED_CODES);
     let first = lines.iter().min()?;
     let place = if lines.len() == 1 { "in" } else { "the first in" };
-    Some(format!("{} unreadable, {place} line {first}", pluralize(&lines.len(), "row is", "rows are")))
+    Some(format!("{} unusable, {place} line {first}", pluralize(&lines.len(), "row is", "rows are")))
 }
 
 /// Why the reader skips a line. The kernel has further reasons.
@@ -41,6 +38,7 @@ pub(super) enum Reason {
     NoUrl,
     SeveralUrls,
     OtherField,
+    UnknownField,
     Variable,
     AboveHeader,
     TooManyCells,
@@ -67,7 +65,11 @@ impl Reason {
             Self::Heading => ("heading", "the line has only words, and no address"),
             Self::NoUrl => ("no_url", "there is no URL with a scheme, such as https:// or ntp://"),
             Self::SeveralUrls => ("several_urls", "there are several URLs; give each a row of its own"),
-            Self::OtherField => ("other_field", "the URL is the value of another field than `url` or `Server`"),
+            Self::OtherField => ("other_field", "the URL is that of a field such as `Homepage`, and not a service"),
+            Self::UnknownField => (
+                "unknown_field",
+                "the URL is the value of another field than `url` or `Server`; correct it, or comment it out",
+            ),
             Self::Variable => ("variable", "the URL's first variable does not follow a `/`; write its value"),
             Self::AboveHeader => ("above_header", "the row is above the header; move it"),
             Self::TooManyCells => {

@@ -131,7 +131,7 @@ fn a_row_above_the_header_keeps_its_member_and_a_comment_there_is_no_row() {
     let text = "# source,https://example.org\na,http://a.example\nid,url\nb,http://b.example\n";
     let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
     assert_eq!(list.unreadable_ids, ["a"]);
-    assert_eq!(unreadable_rows(&list.skipped).as_deref(), Some("1 row is unreadable, in line 2"));
+    assert_eq!(unusable_rows(&list.skipped).as_deref(), Some("1 row is unusable, in line 2"));
 }
 
 #[test]
@@ -154,9 +154,17 @@ fn only_mistakes_count_as_unreadable() {
         "b,http://b.example,1,yes,x",
         "a,https://b.example",
     ];
-    let bad_lines = ["https:/b.example", "b.example", "mirror:8080", "Sever = https://b.example"];
+    let bad_lines = [
+        "https:/b.example",
+        "b.example",
+        "mirror:8080",
+        "192.0.2.1/debian",
+        "[2001:db8::1]",
+        "Sever = https://b.example",
+        "Germany: https://b.example",
+    ];
     for skipped in bad_rows.map(table).into_iter().chain(bad_lines.map(lines)) {
-        assert_eq!(unreadable_rows(&skipped).as_deref(), Some("1 row is unreadable, in line 4"), "{skipped:?}");
+        assert_eq!(unusable_rows(&skipped).as_deref(), Some("1 row is unusable, in line 4"), "{skipped:?}");
     }
 
     let left_out = [
@@ -166,9 +174,37 @@ fn only_mistakes_count_as_unreadable() {
         "a,http://a.example",
         "#b,http://b",
     ];
-    for skipped in left_out.map(table).into_iter().chain(["Europe:", "https://a.example/"].map(lines)) {
-        assert!(!skipped.is_empty() && unreadable_rows(&skipped).is_none(), "{skipped:?}");
+    let other_lines = [
+        "Europe:",
+        "U.S.A.",
+        "Asia/Pacific",
+        "St. Lucia",
+        "Debian 12.5",
+        "Homepage: https://b.example",
+        "https://a.example/",
+    ];
+    for skipped in left_out.map(table).into_iter().chain(other_lines.map(lines)) {
+        assert!(!skipped.is_empty() && unusable_rows(&skipped).is_none(), "{skipped:?}");
     }
+}
+
+#[test]
+fn a_mistyped_scheme_keeps_its_member_whatever_the_super_says_of_it() {
+    let text = "id,url\na,htps://a.example\n,htps://b.example/x/\nc,rsync://c.example\n";
+    assert_eq!(read(text), ["4 rsync://c.example c", "2 bad_url", "3 bad_url"]);
+    let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    assert_eq!(list.unreadable_ids, ["a", "b.example/x"]);
+}
+
+#[test]
+fn a_row_that_the_cluster_refuses_fails_unless_somebody_has_taken_its_node_off_the_list() {
+    let fails = |skip: Skip| {
+        let mut skipped = SkippedLines::default();
+        skipped.add(skip.code(), "", 1);
+        unusable_rows(&skipped).is_some()
+    };
+    assert_eq!([Skip::EndpointTaken, Skip::ClaimedElsewhere, Skip::MovesClaimed, Skip::IdInUse].map(fails), [true; 4]);
+    assert_eq!([Skip::Expelled, Skip::Retired, Skip::TakenOver].map(fails), [false; 3]);
 }
 
 #[test]

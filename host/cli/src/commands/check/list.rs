@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use super::report::{redirect_hint, redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
-use crate::list_file::{ListFile, SkippedLines, unreadable_rows};
+use crate::list_file::{ListFile, SkippedLines, unusable_rows};
 use crate::progress_bar::ProgressBar;
 
 /// How to check the services of a list.
@@ -83,7 +83,7 @@ impl ListCheck {
         output.print(&report_json(&rows, &skipped), |_| report_text(&rows, &skipped))?;
         hints(&rows).iter().for_each(|hint| note(hint));
 
-        if let Some(message) = unreadable_rows(&skipped) {
+        if let Some(message) = unusable_rows(&skipped) {
             return Err(Failure::new(message, "correct or remove the skipped rows"));
         }
         let have_all_passed = rows.iter().all(|row| row.outcome == CheckOutcome::Passed);

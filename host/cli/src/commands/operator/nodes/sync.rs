@@ -16,7 +16,7 @@ use http::Method;
 use kernel::base::plain;
 use serde_json::Value;
 
-use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names, unreadable_rows};
+use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names, unusable_rows};
 
 /// Most changes of each kind in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
@@ -223,9 +223,9 @@ fn check_end(preview: &ListSynced, file: &ListFile) -> Result<(), Failure> {
     ))
 }
 
-/// Fails if a row is unreadable or a node does not follow the file, so that a timer reports it.
+/// Fails if a row is unusable or a node does not follow the file, so that a timer reports it.
 fn check_complete(outcome: &Outcome) -> Result<(), Failure> {
-    let mut problems = Vec::from_iter(unreadable_rows(&outcome.skipped));
+    let mut problems = Vec::from_iter(unusable_rows(&outcome.skipped));
     let ids = &outcome.synced.not_updated;
     if !ids.is_empty() {
         let nodes = pluralize(&ids.len(), "node keeps its", "nodes keep their");
