@@ -22,6 +22,7 @@ mod outages;
 #[cfg(test)]
 mod tests;
 mod tracker;
+mod validators;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,7 +31,6 @@ use std::time::{Duration, Instant};
 use api::view::Alert;
 pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
-use copies::CopiesHealth;
 pub(crate) use decisions::suspect_hint;
 pub use findings::Findings;
 use forgeries::SuperForgeries;
@@ -54,13 +54,14 @@ use tracker::ALERT_DELAY;
 pub(crate) use tracker::AlertTracker;
 #[cfg(test)]
 pub(crate) use tracker::tests::TestSuper;
+use validators::ValidatorReadings;
 
 use crate::checks::Checker;
 use crate::checks::health::CheckWatch;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
-use crate::refused_members::RefusedMembers;
+use crate::refused_members::{RefusedMembers, SilentFollowers};
 use crate::statements::AuditReports;
 
 /// Time between two checks.
@@ -225,31 +226,22 @@ impl Alerts {
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let large_outages = self.large_outages(state);
-            let set = state.validators.set.iter();
-            let checking = set.clone().filter(|_| state.statement_rounds().is_some());
-            // Validators report only to the leader, so the reports on another super, or of another term, are outdated.
-            let report = |node: &NodeId| self.audit_reports.of_term(node, term).filter(|_| leader == Some(self.node));
-            let reports = checking.clone().filter_map(|row| Some((row.display_name(), report(&row.node)?)));
-            let unreported = checking.filter(|row| report(&row.node).is_none());
+            let validators = ValidatorReadings {
+                streams,
+                is_disk_low,
+                copies: count_copies(state),
+                audit_reports: &self.audit_reports,
+                own_term: (leader == Some(self.node)).then_some(term),
+            };
 
             Health {
                 settled_ago,
-                low_disks: set
-                    .clone()
-                    .filter(|row| is_disk_low.get(&row.node) == Some(&true))
-                    .map(|row| row.display_name())
-                    .collect(),
-                has_unknown_disk: set.clone().any(|row| !is_disk_low.contains_key(&row.node)),
-                validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
-                copies: CopiesHealth::of(state, &count_copies(state)),
                 other_cluster: self.other_cluster.alert(state),
-                audit_reports: reports.collect(),
-                unreported_validators: unreported.map(|row| row.display_name()).collect(),
                 large_outages,
                 refused_members: self.refused_members.alert(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
-                ..Health::of_state(state, self.node, causes, now_ms)
+                ..Health::of_state(state, self.node, causes, now_ms).with_validators(state, &validators)
             }
         });
 
@@ -258,6 +250,7 @@ impl Alerts {
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
             distant_member: self.group.distant_member(),
+            has_measured_voters: self.group.has_measured_voters(),
             overload: self.load_watch.findings(),
             doubted_paths: self.link_watch.findings(),
             stuck_batches: self.hub.stuck(),
@@ -338,7 +331,6 @@ impl Alerts {
 impl Health {
     /// What the replicated state alone shows to this super. `causes` are those of the last round, if it is suspect.
     fn of_state(state: &State, node: NodeId, causes: u8, now_ms: u64) -> Self {
-        let followers = || state.members.values().filter(|member| !member.is_listed());
         let unsealed = &state.record_index.pending;
 
         Self {
@@ -347,8 +339,8 @@ impl Health {
             quorum: state.quorum(),
             time: TimeHealth::of(&state.meta),
             payout_hold: hold::alert(state),
-            has_answering_follower: followers().any(|member| member.has_answered()),
-            has_silent_follower: followers().any(|member| !member.has_answered()),
+            has_answering_follower: state.members.values().any(|member| !member.is_listed() && member.has_answered()),
+            silent_followers: SilentFollowers::of(state),
             level: state.meta.level,
             has_lost_history: state.has_lost_history(),
             unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),

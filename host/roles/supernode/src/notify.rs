@@ -114,19 +114,19 @@ fn about_event(members: &mut ReportedMembers, event: &Event, group: &Group, chec
 }
 
 /// Sends the notifications of one super.
-struct Reporter {
+pub(crate) struct Reporter {
     name: String,
     sink: Sink,
     /// The console to which notifications link.
     url: Option<String>,
-    alerts: OpenAlerts,
+    pub alerts: OpenAlerts,
     /// Whether events were lost since the last reading of the alerts.
-    has_lost_events: bool,
+    pub has_lost_events: bool,
 }
 
 impl Reporter {
     /// Creates the reporter of the super with this display name. `open` are the alerts of its previous run.
-    fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
+    pub fn new(name: String, open: Vec<OpenAlert>, sink: Sink) -> Self {
         let mut alerts = OpenAlerts::new(open);
         // After a crash, the file of a hook can have an alert that the file of the open alerts lacks.
         for key in sink.paused_alerts() {
@@ -136,7 +136,7 @@ impl Reporter {
         Self { name, sink, url: None, alerts, has_lost_events: false }
     }
 
-    fn report_alerts(&mut self, mut firing: Vec<Alert>, tracker: &AlertTracker) {
+    pub fn report_alerts(&mut self, mut firing: Vec<Alert>, tracker: &AlertTracker) {
         if std::mem::take(&mut self.has_lost_events) && tracker.is_sender(AlertCode::ChangesLost.name()) {
             let summary = "too many changes at once, so some were not reported";
             firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));

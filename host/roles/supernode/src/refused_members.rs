@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use api::view::{self, Alert, AlertCode, RefusalView, RefusedNode};
 use kernel::base::format::pluralize;
@@ -11,8 +12,6 @@ use kernel::base::limits::FULL_RETRY_ROUNDS;
 use kernel::members::{HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
-
-use crate::alerts::Attention;
 
 /// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
@@ -102,6 +101,61 @@ impl Refusals {
     }
 }
 
+/// `None` if no ban is in force.
+fn last_banned_round(member: &Member, state: &State) -> Option<RoundId> {
+    (member.hot.standing == Standing::Banned && member.hot.until >= state.meta.settled).then_some(member.hot.until)
+}
+
+/// The members, apart from those of lists, that may be refused without this super knowing it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SilentFollowers {
+    exist: bool,
+    /// The last round of the bans by a policy. A refusal does not cause an operator's ban, which can last for years.
+    banned_until: Option<RoundId>,
+}
+
+impl SilentFollowers {
+    pub(crate) fn of(state: &State) -> Self {
+        let silent = || state.members.values().filter(|member| !member.is_listed() && !member.has_answered());
+        let judged = silent().filter(|member| member.profile.decided_by.is_some());
+        let banned_until = judged.filter_map(|member| last_banned_round(member, state)).max();
+        Self { exist: silent().next().is_some(), banned_until }
+    }
+}
+
+/// The wait, after a start or a pause, until each refused member has tried again.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RetryWait {
+    /// The last round of the bans that can hide a refusal from before the wait.
+    banned_until: Option<RoundId>,
+    /// The time and the rounds of the wait when such a ban was last in force.
+    banned_at: (Duration, u64),
+    is_over: bool,
+}
+
+impl RetryWait {
+    /// `time` and `rounds` have passed since the start or the pause.
+    pub fn update(&mut self, time: Duration, rounds: u64, settled: RoundId, silent: SilentFollowers) {
+        let has_waited_since = |(since_time, since_rounds): (Duration, u64)| {
+            rounds >= since_rounds + NOTICE_ROUNDS && time >= since_time + Duration::from_millis(RETRY_MS)
+        };
+
+        // A member that is banned later has tried before. A large network always has a ban, so those must not count.
+        let are_new_bans_known = has_waited_since((Duration::ZERO, 0));
+        self.banned_until =
+            if are_new_bans_known { self.banned_until.min(silent.banned_until) } else { silent.banned_until };
+        if self.banned_until >= Some(settled) {
+            self.banned_at = (time, rounds);
+        }
+
+        self.is_over = !silent.exist || has_waited_since(self.banned_at);
+    }
+
+    pub const fn is_over(&self) -> bool {
+        self.is_over
+    }
+}
+
 impl RefusedMembers {
     /// Records a refusal, and logs the first one of a node.
     pub(crate) fn insert(&self, node: NodeId, name: &str, rejection: &HelloRejection, state: &State) {
@@ -135,11 +189,11 @@ impl RefusedMembers {
         lists.members.retain(|node, refusals| {
             let member = state.members.get(node);
             let has_place = member.is_none_or(Member::has_answered) && refusals.has_lasted(state);
-            // A member that is banned for its absence tries again only after the ban.
-            let is_banned = member.is_some_and(|member| {
-                member.hot.standing == Standing::Banned && member.hot.until >= state.meta.settled
-            });
-            (refusals.is_recent(state) || is_banned) && !has_place && !refusals.is_lifted(state)
+            // A member that is banned for its absence tries again only after the ban, so its time begins then.
+            if member.is_some_and(|member| last_banned_round(member, state).is_some()) {
+                refusals.latest = state.meta.settled;
+            }
+            refusals.is_recent(state) && !has_place && !refusals.is_lifted(state)
         });
 
         lists.strangers.retain(|node, refusals| {
@@ -179,11 +233,6 @@ impl RefusedMembers {
         (count > 0).then(|| view::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
     }
 
-    /// Whether each refused member has had the time to try again. A member that answers is not refused.
-    pub(crate) const fn is_complete(attention: &Attention, has_silent_follower: bool) -> bool {
-        !has_silent_follower || (attention.rounds >= NOTICE_ROUNDS && attention.time.as_millis() >= RETRY_MS as u128)
-    }
-
     /// The number of members that wait for the operator, and the alert about them.
     pub(crate) fn alert(&self, state: &State) -> Option<(usize, Alert)> {
         let lists = self.0.read();
@@ -206,6 +255,22 @@ mod tests {
     use kernel::{Command, LogIndex, Settings, testing};
 
     use super::*;
+
+    #[test]
+    fn only_the_bans_from_the_first_rounds_prolong_the_wait() {
+        let rounds_until_over = |banned_until: fn(u64) -> Option<u64>| {
+            let mut wait = RetryWait::default();
+            (0..1_000).find(|round| {
+                let silent = SilentFollowers { exist: true, banned_until: banned_until(*round).map(RoundId) };
+                wait.update(Duration::from_secs(60 * round), *round, RoundId(*round), silent);
+                wait.is_over()
+            })
+        };
+
+        assert_eq!(rounds_until_over(|_| None), Some(NOTICE_ROUNDS));
+        assert_eq!(rounds_until_over(|round| (round <= 40).then_some(500)), Some(40 + NOTICE_ROUNDS), "it is lifted");
+        assert_eq!(rounds_until_over(|round| Some(round + 100)), Some(99 + 2 * NOTICE_ROUNDS), "new bans keep coming");
+    }
 
     #[test]
     fn only_a_member_that_keeps_trying_and_answers_nowhere_raises_the_alert() {
@@ -243,5 +308,14 @@ mod tests {
         let summary = "1 node is refused, such as b: a limit is reached (the super: 6 followers)";
         assert_eq!(summary_after(PLACEMENT_ROUNDS).as_deref(), Some(summary));
         assert_eq!(summary_after(2 * FULL_RETRY_ROUNDS + 1), None);
+
+        refused.insert(unplaced, "b", &full, &state);
+        let hot = &mut state.members.get_mut(&unplaced).unwrap().hot;
+        (hot.standing, hot.until) = (Standing::Banned, RoundId(100));
+        for (round, is_open) in [(100, true), (101, true), (101 + 2 * FULL_RETRY_ROUNDS, false)] {
+            state.meta.settled = RoundId(round);
+            refused.update(&state);
+            assert_eq!(refused.alert(&state).is_some(), is_open, "a banned member has time to try again: {round}");
+        }
     }
 }

@@ -39,6 +39,11 @@ impl AuditReports {
         self.lock().get(validator).map(|(_, report)| report.clone())
     }
 
+    /// Stores a report that has arrived in this term. Returns whether it is the validator's first.
+    pub(crate) fn insert(&self, validator: NodeId, term: Term, report: AuditReport) -> bool {
+        self.lock().insert(validator, (term, report)).is_none()
+    }
+
     /// The last report of a validator, if it arrived in this term.
     pub(crate) fn of_term(&self, validator: &NodeId, term: Term) -> Option<AuditReport> {
         self.lock().get(validator).filter(|(arrived, _)| *arrived == term).map(|(_, report)| report.clone())
@@ -85,7 +90,7 @@ mod tests {
         let signatures = Vec::new();
         let report =
             AuditReport { checked: RoundId(1), settlement: None, problem: None, is_difference: false, signatures };
-        reports.lock().insert(validator, (Term(1), report));
+        reports.insert(validator, Term(1), report);
 
         assert!(reports.of_term(&validator, Term(1)).is_some());
         assert!(reports.of_term(&validator, Term(3)).is_none());

@@ -22,6 +22,7 @@ use crate::early_warnings::EarlyWarnings;
 pub struct TestPolicy {
     description: Description,
     pub ban_rounds: u32,
+    pub is_paying: bool,
     /// Clears the strikes with a ban, pays suspended members too, and takes points for a miss.
     pub is_unusual: bool,
 }
@@ -33,6 +34,7 @@ impl Policy for TestPolicy {
 
     fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
         let points = |(seen, standing): (&u8, &u8)| match *seen {
+            _ if !self.is_paying => 0,
             presence::UP if self.is_unusual || *standing != Standing::Suspended.code() => 10,
             presence::DOWN if self.is_unusual => -25,
             _ => 0,
@@ -73,7 +75,7 @@ impl TestCluster {
         let description = Description { name: "test".into(), version: "1".into(), ..Description::default() };
         let mut cluster = Self {
             state: State::default(),
-            policy: TestPolicy { description: description.clone(), ban_rounds: 60, is_unusual: false },
+            policy: TestPolicy { description: description.clone(), ban_rounds: 60, is_paying: true, is_unusual: false },
             nodes: (0..members).map(key).collect(),
             down: BTreeSet::new(),
             log: Vec::new(),

@@ -75,6 +75,14 @@ impl Group {
         })
     }
 
+    /// Whether this process has measured its round trip to each other voter. Until then, one may be distant.
+    pub fn has_measured_voters(&self) -> bool {
+        let Ok(core) = self.inner.core() else { return false };
+        let members = core.members();
+        let mut others = members.voter_ids().filter(|id| *id != core.id).filter_map(|id| members.get_node(&id));
+        others.all(|replica| self.inner.calls.dialer().round_trip(&replica.key).is_some())
+    }
+
     /// All members, ordered by replica id.
     pub fn members(&self) -> Result<Vec<Member>, GroupError> {
         Ok(self.members_with_index()?.1)

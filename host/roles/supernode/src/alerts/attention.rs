@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kernel::RoundId;
 
 use super::Health;
+use crate::refused_members::RetryWait;
 
 /// After a start or a change of leader, a super catches up and its peers connect within this time.
 const STEADY_AFTER: Duration = Duration::from_secs(6);
@@ -29,6 +30,7 @@ pub(crate) struct Attention {
     /// The time since the start or the last pause, and the rounds seen in it.
     pub time: Duration,
     pub rounds: u64,
+    pub retries: RetryWait,
     /// The time of the last check, and the last settled round then.
     checked: Option<(Instant, RoundId)>,
     /// `time`, `rounds` and the newest unsealed batch when `leader` last changed.
@@ -47,6 +49,7 @@ impl Attention {
             Some(_) | None => *self = Self::default(),
         }
         self.checked = Some((now, health.settled_round));
+        self.retries.update(self.time, self.rounds, health.settled_round, health.silent_followers);
 
         if self.leader != health.leadership() {
             self.leader = health.leadership();

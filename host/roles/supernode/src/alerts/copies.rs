@@ -16,8 +16,9 @@ use crate::metrics::{ByNode, gauge_value};
 pub struct CopiesHealth {
     /// Records without a copy.
     lost: u64,
-    /// Whether some records have no known copy. That raises no alert while a validator may have them, but ends none either.
-    may_be_lost: bool,
+    /// Whether some records have enough copies only if a validator that has not reported stores them. That raises no
+    /// alert, but ends none either.
+    is_uncertain: bool,
     /// Records with fewer than `wanted` copies, but at least one.
     scarce: u64,
     wanted: usize,
@@ -28,9 +29,13 @@ pub struct CopiesHealth {
 impl CopiesHealth {
     pub(super) fn of(state: &State, copies: &Copies) -> Self {
         let validators = state.validators.set.iter().map(|row| (row.clone(), copies.counts_of(&row.node))).collect();
+        let counts = || state.validators.set.iter().map(|row| copies.counts_of(&row.node));
+        let complete = counts().flatten().filter(|counts| counts.stored >= copies.sealed()).count();
+        let has_unreported = counts().any(|counts| counts.is_none());
+
         Self {
             lost: copies.lost().len(),
-            may_be_lost: !copies.without_known_copy().is_empty(),
+            is_uncertain: has_unreported && copies.sealed() > 0 && complete < copies.wanted(),
             scarce: copies.scarce().len(),
             wanted: copies.wanted(),
             validators,
@@ -41,7 +46,7 @@ impl CopiesHealth {
     pub(super) fn findings(&self, leads: bool) -> Findings {
         let alert = self.alert();
         let mut findings = Findings::default();
-        findings.rule_out_others(AlertCode::RecordsFewCopies, !self.may_be_lost && (leads || alert.is_none()));
+        findings.rule_out_others(AlertCode::RecordsFewCopies, !self.is_uncertain && (leads || alert.is_none()));
         findings.extend(alert.filter(|_| leads));
         findings
     }
@@ -99,13 +104,6 @@ mod tests {
 
     use super::*;
 
-    impl CopiesHealth {
-        /// The copies of one record. No validator stores it, or has reported yet.
-        pub(in crate::alerts) fn missing(is_reported: bool) -> Self {
-            Self { lost: is_reported.into(), may_be_lost: true, ..Self::default() }
-        }
-    }
-
     #[test]
     fn the_alert_names_lost_records_first_and_then_the_incomplete_validators() {
         let validator = |name: &str, missing| {
@@ -114,7 +112,7 @@ mod tests {
             (row, Some(ValidatorCounts { stored: 0, missing }))
         };
         let validators = vec![validator("old", 0), validator("new", 7)];
-        let complete = CopiesHealth { may_be_lost: false, lost: 0, scarce: 0, wanted: 2, validators };
+        let complete = CopiesHealth { is_uncertain: false, lost: 0, scarce: 0, wanted: 2, validators };
         assert_eq!(complete.alert(), None);
 
         let copying = CopiesHealth { scarce: 7, ..complete };

@@ -19,7 +19,7 @@ use super::{ALERT_DELAY, Attention, Findings, Leader, OtherCluster, history};
 use crate::checks::health::CheckHealth;
 use crate::policy_manager::FileAlerts;
 use crate::records::hub::stuck_hint;
-use crate::refused_members::RefusedMembers;
+use crate::refused_members::SilentFollowers;
 
 /// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
 const LATE_ROUNDS: u32 = 3;
@@ -32,6 +32,8 @@ pub struct Health {
     /// The supers of the group.
     pub members: Vec<Member>,
     pub distant_member: Option<DistantMember>,
+    /// Whether this process knows its round trip to each other voter.
+    pub has_measured_voters: bool,
     pub overload: Findings,
     /// The leader; `None` if there is none, or if it does not answer.
     pub leader: Option<NodeId>,
@@ -50,7 +52,7 @@ pub struct Health {
     pub copies: CopiesHealth,
     /// The names of the validators that need more disk space.
     pub low_disks: Vec<String>,
-    /// Whether a validator of the set has not connected since this process started.
+    /// Whether a validator of the set has not told this process about its disk.
     pub has_unknown_disk: bool,
     /// Batches without enough signatures; only the leader knows them.
     pub stuck_batches: Vec<u64>,
@@ -73,8 +75,7 @@ pub struct Health {
     pub other_cluster: Option<Alert>,
     /// Whether a member that is not from a list answered in the last round.
     pub has_answering_follower: bool,
-    /// Whether such a member did not answer.
-    pub has_silent_follower: bool,
+    pub silent_followers: SilentFollowers,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
@@ -150,6 +151,10 @@ impl Health {
         all.extend(self.divergence_alerts());
         // The supers compare their states in each round, and a dispute stops the rounds.
         all.rule_out_others(AlertCode::StateDiverged, attention.has_leader_settled_round());
+        // A super that has restarted learns of another's exclusion only from that one.
+        for member in self.members.iter().filter(|member| member.reachable != Some(true)) {
+            all.note_unknown(AlertCode::StateDiverged, member.replica);
+        }
         all.report_all(AlertCode::ForgedCommand, self.forgeries.iter().filter_map(SuperForgeries::alert));
         self.push_validator_alerts(&mut all, attention);
         all.merge(&self.time.findings(self.clock, self.voters().0));
@@ -159,10 +164,7 @@ impl Health {
         all.merge(&self.decision_findings());
         all.merge(&self.doubted_paths);
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
-        all.rule_out_others(
-            AlertCode::MembersRefused,
-            RefusedMembers::is_complete(attention, self.has_silent_follower),
-        );
+        all.rule_out_others(AlertCode::MembersRefused, attention.retries.is_over());
         all.extend(self.other_cluster.clone());
         all.rule_out_others(AlertCode::OtherCluster, OtherCluster::is_complete(attention, self.has_answering_follower));
 
@@ -192,7 +194,8 @@ impl Health {
             // A silent super that has diverged gets the worse alert.
             let is_judged = reachable.is_some_and(|answers| answers || !member.diverged);
             all.note_node(AlertCode::SuperSilent, replica, member.display_name(), is_judged);
-            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), *reachable == Some(true));
+            let has_lag = *reachable == Some(true) && known_lag(member).is_some();
+            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), has_lag);
         }
 
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
@@ -219,8 +222,7 @@ impl Health {
         }
 
         for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
-            // The leader reports an unknown lag as the largest number.
-            if member.lag.is_some_and(|lag| lag > MAX_LAG && lag != u64::MAX) {
+            if known_lag(member).is_some_and(|lag| lag > MAX_LAG) {
                 let name = member.display_name();
                 let alert = AlertCode::SuperBehind.alert(
                     format!(
@@ -233,8 +235,9 @@ impl Health {
             }
         }
 
-        // Only a super that answers has a round trip.
-        all.rule_out_others(AlertCode::SuperDistant, self.members.iter().all(|member| member.reachable == Some(true)));
+        // The leader can report that a super answers before this one has connected to it.
+        let do_all_answer = self.members.iter().all(|member| member.reachable == Some(true));
+        all.rule_out_others(AlertCode::SuperDistant, do_all_answer && self.has_measured_voters);
         if let Some(DistantMember { replica, round_trip, needed_heartbeat }) = &self.distant_member {
             let address = &replica.address;
             let ms = round_trip.as_millis();
@@ -368,6 +371,11 @@ impl Health {
     }
 }
 
+/// The leader reports an unknown lag as the largest number.
+fn known_lag(member: &Member) -> Option<u64> {
+    member.lag.filter(|lag| *lag != u64::MAX)
+}
+
 fn about_super(alert: Alert, member: &Member) -> Alert {
     alert.about(member.replica).label("node", member.key).label("name", member.display_name())
 }
@@ -399,7 +407,7 @@ pub(super) mod tests {
             seat: None,
             voter: true,
             leader: number == 1,
-            lag: None,
+            lag: Some(0),
             reachable,
             since_answer: None,
             problem: None,

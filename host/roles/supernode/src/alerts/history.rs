@@ -18,8 +18,8 @@ pub(super) struct HistoryWatch {
 }
 
 #[derive(Default)]
-struct Latest {
-    usage: Option<HistoryUsage>,
+pub(super) struct Latest {
+    pub usage: Option<HistoryUsage>,
     /// The last settled round and [`Store::history_bytes`] before the measurement.
     measured_at: Option<(RoundId, u64)>,
     /// `None` while the answer depends on the one before the start, which is lost.
@@ -49,20 +49,29 @@ impl HistoryWatch {
 
     /// `None` before the first measurement.
     pub fn reach(&self, demand: &HistoryDemand) -> Option<Reach> {
-        let mut latest = self.latest.lock();
-        let usage = latest.usage?;
-        let reach_after = |was_too_low| Reach::of(&usage, demand, self.store.history_max_bytes(), was_too_low);
-
-        let reach = reach_after(latest.is_limit_too_low == Some(true));
-        if latest.is_limit_too_low.is_some() || reach.is_limit_too_low() == reach_after(true).is_limit_too_low() {
-            latest.is_limit_too_low = Some(reach.is_limit_too_low());
-        }
-        Some(reach)
+        self.latest.lock().reach(demand, self.store.history_max_bytes())
     }
 
     /// Whether the last [reach](Self::reach) can tell if the limit is too low.
     pub fn is_judged(&self) -> bool {
-        self.latest.lock().is_limit_too_low.is_some()
+        self.latest.lock().is_judged()
+    }
+}
+
+impl Latest {
+    pub fn reach(&mut self, demand: &HistoryDemand, max_bytes: u64) -> Option<Reach> {
+        let usage = self.usage?;
+        let reach_after = |was_too_low| Reach::of(&usage, demand, max_bytes, was_too_low);
+
+        let reach = reach_after(self.is_limit_too_low == Some(true));
+        if self.is_judged() || reach.is_limit_too_low() == reach_after(true).is_limit_too_low() {
+            self.is_limit_too_low = Some(reach.is_limit_too_low());
+        }
+        Some(reach)
+    }
+
+    pub const fn is_judged(&self) -> bool {
+        self.is_limit_too_low.is_some()
     }
 }
 

@@ -1,28 +1,45 @@
 //! Walks all alert codes across a restart and a pause.
 //!
-//! The sources that count rounds or collect events are the real ones, and a restart empties them. What a super reads from
-//! Raft, its connections and its files is given as a reading, which is missing at first after a restart.
+//! The sources are the real ones, and a restart empties them. The test supplies only what they get from outside: the
+//! state, messages, measurements, and Raft's list of the members. These come late after a restart.
+
+use std::collections::BTreeMap;
 
 use api::view::AlertCode;
+use config::TlsFiles;
+use kernel::checks::pool::{OldCause, PoolPlace, Renewal};
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
+use kernel::history_reach::HistoryUsage;
 use kernel::members::HelloRejection;
 use kernel::operator::names::{NamedOperator, OperatorRole};
+use kernel::records::attempts::LostAttempts;
+use kernel::records::collector::Collectors;
+use kernel::records::copies::{Copies, Holdings, StorageReport};
+use kernel::records::order::Batch;
+use kernel::records::record_set::RecordSet;
+use kernel::records::validators::Validator;
 use kernel::round::link::{Doubts, Path, PathState};
 use kernel::signed::forgery::Forgery;
+use kernel::supers::restore::report::RestoreReport;
 use kernel::time::Jump;
 use kernel::time::clock::{Clock, StateTime};
-use kernel::{ClusterId, Digest, Genesis, Seat, Settings};
-use notify::Kind;
+use kernel::{ClusterId, Digest, Genesis, LogIndex, Seat, Settings, Term, testing};
+use net::listen::certificate::Certificate;
+use notify::{Kind, Sink};
 use wire::statements::AuditReport;
 
 use super::health::tests::member;
 use super::tracker::tests::samples;
 use super::*;
-use crate::notify::open_alerts::OpenAlerts;
+use crate::notify::Reporter;
+use crate::policy_manager::{FileAlerts, Obstacle, ProposalResult, Waiting};
+use crate::records::hub::DiskReport;
 use crate::test_cluster::TestCluster;
 
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
+
+const VALIDATORS: [NodeId; 2] = [NodeId([21; 32]), NodeId([22; 32])];
 
 /// What a restart erases.
 #[derive(Default)]
@@ -36,6 +53,12 @@ struct Process {
     other_cluster: OtherCluster,
     checks: CheckWatch,
     outages: OutageWatch,
+    history: history::Latest,
+    disks: BTreeMap<NodeId, DiskReport>,
+    storage: BTreeMap<NodeId, StorageReport>,
+    audit_reports: AuditReports,
+    collectors: Collectors,
+    certificate: Option<ServedCertificate>,
     tracker: AlertTracker,
 }
 
@@ -47,7 +70,45 @@ struct Scene {
     round_s: u64,
     seconds: u64,
     process: Process,
-    open: OpenAlerts,
+    reporter: Reporter,
+    /// What the hooks have got.
+    sent: Arc<Mutex<Vec<Kind>>>,
+}
+
+fn sink_into(sent: &Arc<Mutex<Vec<Kind>>>) -> Sink {
+    let sent = Arc::clone(sent);
+    Sink::new(move |notification| sent.lock().push(notification.kind))
+}
+
+fn certificate_until(year: i32) -> ServedCertificate {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(["localhost".into()]).unwrap();
+    params.not_after = rcgen::date_time_ymd(year, 1, 1);
+
+    let folder = tempfile::tempdir().unwrap();
+    let files = TlsFiles { cert: folder.path().join("cert.pem"), key: folder.path().join("key.pem") };
+    std::fs::write(&files.cert, params.self_signed(&key).unwrap().pem()).unwrap();
+    std::fs::write(&files.key, key.serialize_pem()).unwrap();
+    ServedCertificate::new(Certificate::load(&files).unwrap())
+}
+
+fn unsealed_batch() -> Batch {
+    Batch {
+        number: 1,
+        log_index: LogIndex(1),
+        ordered_ms: 0,
+        round: RoundId(1),
+        set_size: 2,
+        policy: Digest::of(b"signing"),
+        attempt: 0,
+        first_sequence: 1,
+        count: 1,
+        bytes: 1,
+        expires_ms: u64::MAX,
+        records: Vec::new(),
+        sealed: None,
+        disputed: None,
+    }
 }
 
 impl Scene {
@@ -61,8 +122,27 @@ impl Scene {
         let mut cluster = TestCluster::new(Settings { interval_ms: round_s * 1_000, ..Settings::default() }, members);
         cluster.down.extend(cluster.nodes.iter().take(down));
 
-        let open = OpenAlerts::new(Vec::new());
-        Self { code, is_broken: true, cluster, round_s, seconds: 0, process: Process::default(), open }
+        cluster.policy.is_paying = code != AlertCode::PayStopped;
+        if code == AlertCode::MembersRefused {
+            // The ban lasts longer than a super waits for the next attempt.
+            cluster.policy.ban_rounds = if round_s == 1 { 200 } else { 30 };
+        }
+
+        let sent = Arc::default();
+        let reporter = Reporter::new("super".into(), Vec::new(), sink_into(&sent));
+        let scene =
+            Self { code, is_broken: true, cluster, round_s, seconds: 0, process: Process::default(), reporter, sent };
+        scene.refuse_member();
+        scene
+    }
+
+    fn refuse_member(&self) {
+        let (node, state) = (self.cluster.nodes[0], &self.cluster.state);
+        let is_banned = state.members[&node].ban(state.meta.settled).is_some_and(|ban| !ban.is_over);
+        if self.has(AlertCode::MembersRefused) && !is_banned {
+            let full = HelloRejection::Full { what: "the super".into(), retry_ms: 0 };
+            self.process.refused.insert(node, "a", &full, state);
+        }
     }
 
     fn has(&self, code: AlertCode) -> bool {
@@ -72,6 +152,7 @@ impl Scene {
     fn restart(&mut self) {
         let outages = OutageWatch::resume(self.process.outages.open().to_vec());
         self.process = Process { outages, ..Process::default() };
+        self.reporter = Reporter::new("super".into(), self.reporter.alerts.open().to_vec(), sink_into(&self.sent));
     }
 
     /// The super gets the rounds of its pause afterwards, but has seen none of their events.
@@ -86,6 +167,8 @@ impl Scene {
 
     fn repair(&mut self) {
         self.is_broken = false;
+        self.cluster.policy.is_paying = true;
+        self.process.certificate = None;
         for node in std::mem::take(&mut self.cluster.down) {
             self.process.refused.remove(&node);
         }
@@ -111,9 +194,8 @@ impl Scene {
         link.note_round(&doubts);
         load.note_round((self.has(AlertCode::SuperOverloaded) && rounds % 5 != 2).then_some(900));
 
-        if self.has(AlertCode::MembersRefused) && rounds.is_multiple_of(11) {
-            let full = HelloRejection::Full { what: "the super".into(), retry_ms: 0 };
-            refused.insert(self.cluster.nodes[0], "a", &full, &self.cluster.state);
+        if rounds.is_multiple_of(11) {
+            self.refuse_member();
         }
         refused.update(&self.cluster.state);
     }
@@ -138,6 +220,27 @@ impl Scene {
             let operator =
                 NamedOperator { name: "dana".into(), role, digest, added_ms: 0, expires_ms: Some(1), creator: None };
             state.meta.operators = Some(vec![operator]);
+        }
+        if self.has(AlertCode::RestoreUnconfirmed) {
+            let report = RestoreReport { backup_ms: 0, restored_ms: 1, recovered_until_ms: None, findings: Vec::new() };
+            state.meta.restored.get_or_insert_default().report = Some(report);
+        }
+        if self.has(AlertCode::PoolOld) {
+            let missed = Some(OldCause::AllFailed);
+            state.meta.pool_renewal = Some(Renewal { round: RoundId(1), settled_ms: 0, missed, is_interrupted: true });
+            let member = state.members.get_mut(&self.cluster.nodes[0]).unwrap();
+            member.profile.service.get_or_insert_default().place =
+                Some(PoolPlace { ip: None, passed: None, is_old: true });
+        }
+
+        let validator =
+            |node: NodeId| Validator { node, name: String::new(), address: String::new(), has_connected: true };
+        state.validators.set = VALIDATORS.map(validator).into();
+        state.meta.settings.statement_rounds = 1;
+        state.meta.records.sequence = 1;
+        if self.has(AlertCode::BatchStuck) {
+            state.batches.insert(1, Arc::new(unsealed_batch()));
+            state.record_index.pending.insert(1);
         }
 
         let mut row = state.policies.values().next().unwrap().clone();
@@ -194,36 +297,131 @@ impl Scene {
             (1..=5).for_each(|byte| self.process.other_cluster.note(NodeId([byte; 32]), &other, &state));
         }
 
+        self.hear_validators(&state, now_us);
+        self.measure_history();
+        let history_max_bytes = if self.has(AlertCode::HistoryShort) { 1_000_000 } else { 9_000_000 };
+        let config_files = self.file_alerts();
+        if self.code == AlertCode::CertificateExpiring {
+            let year = if self.is_broken { 2001 } else { 4000 };
+            self.process.certificate.get_or_insert_with(|| certificate_until(year));
+        }
+
         let process = &mut self.process;
+        let validators = ValidatorReadings {
+            streams: process.storage.keys().copied().collect(),
+            is_disk_low: process.disks.iter().filter_map(|(node, disk)| Some((*node, disk.is_low()?))).collect(),
+            copies: Copies::count(&state, &process.storage, now_ms),
+            audit_reports: &process.audit_reports,
+            own_term: Some(Term(1)),
+        };
         process.clock.observe(StateTime::of(&state.meta), now_us);
         let mut health = Health {
             members: (1..=3).map(|number| member(number, Some(true))).collect(),
             leader: Some(NodeId([1; 32])),
             leads: true,
-            is_history_judged: true,
+            has_measured_voters: true,
+            history: process.history.reach(&HistoryDemand::of(&state), history_max_bytes),
+            is_history_judged: process.history.is_judged(),
+            config_files,
+            expiring_certificate: process.certificate.as_ref().and_then(expiry::certificate_alert),
+            stuck_batches: process.collectors.stuck().collect(),
             clock: process.clock.judge(clock_ms, now_us),
             doubted_paths: process.link.findings(),
             overload: process.load.findings(),
             refused_members: process.refused.alert(&state),
             other_cluster: process.other_cluster.alert(&state),
-            checks: process.checks.update(&state, Some(&checked)),
+            checks: process.checks.update(&state, Some(&checked).filter(|_| process.rounds > 0)),
             large_outages: process.outages.update(&state),
-            ..Health::of_state(&state, NodeId([1; 32]), 0, now_ms)
+            ..Health::of_state(&state, NodeId([1; 32]), 0, now_ms).with_validators(&state, &validators)
         };
         if self.is_broken {
-            self.add_reading(&mut health);
+            self.add_group_reading(&mut health);
         }
         health
     }
 
-    /// A slow source has its first reading half a minute after the start, or with the first round.
-    fn add_reading(&self, health: &mut Health) {
+    /// The validators connect one after the other. Each reports a low disk after its hello, and its audit later.
+    fn hear_validators(&mut self, state: &State, now_us: u64) {
+        for (node, connects_at) in VALIDATORS.into_iter().zip([0, 20]) {
+            let has = |code| self.has(code) && node == VALIDATORS[1];
+            if self.process.seconds < connects_at || has(AlertCode::ValidatorsMissing) {
+                continue;
+            }
+
+            let is_refused = has(AlertCode::StatementRefused);
+            if self.process.seconds > 30 {
+                let report = AuditReport {
+                    checked: RoundId(1),
+                    settlement: None,
+                    problem: (is_refused || has(AlertCode::StatementUnchecked)).then(|| "it cannot continue".into()),
+                    is_difference: is_refused,
+                    signatures: Vec::new(),
+                };
+                self.process.audit_reports.insert(node, Term(1), report);
+            }
+
+            let record = RecordSet::of(state.meta.cluster.genesis, 1..=1);
+            let stored = if has(AlertCode::RecordsFewCopies) { RecordSet::default() } else { record };
+            let is_disk_low = has(AlertCode::ValidatorDiskLow);
+            let holdings = Some(Holdings { stored, ..Holdings::default() });
+            self.process
+                .storage
+                .insert(node, StorageReport { holdings, is_connected: true, ..StorageReport::default() });
+            self.process
+                .disks
+                .entry(node)
+                .and_modify(|disk| disk.note(is_disk_low))
+                .or_insert_with(DiskReport::of_new_stream);
+        }
+
+        let none_lost = LostAttempts::default();
+        let attached = self.process.storage.keys().map(|node| (*node, &none_lost)).collect();
+        self.process.collectors.tick(now_us, state, &attached);
+    }
+
+    /// The first measurement is just within the limit, which is too little to end an alert. Then rounds grow.
+    fn measure_history(&mut self) {
+        let usage = HistoryUsage {
+            oldest: RoundId(1),
+            oldest_ms: Some(0),
+            newest: RoundId(1),
+            bytes: 1_000_000,
+            recent_round_bytes: Some(if self.process.seconds > 40 { 2_000 } else { 950 }),
+            share_percent: 100,
+            keyframe_rounds: 999,
+        };
+        self.process.history.usage = (self.process.seconds > 20).then_some(usage);
+    }
+
+    /// The policy of the file compiles for more than half a minute after each start.
+    fn file_alerts(&self) -> FileAlerts {
+        let description = kernel::policies::decide::Description::default();
+        let policy = testing::PolicyUpload::new(Slot::Ban, b"edited", description).digest();
+        let waiting = |obstacle| Some(ProposalResult::Waiting(Waiting { slot: Slot::Ban, policy, obstacle }));
+        let of_result = |result| FileAlerts::of_edit(&self.cluster.state, Some(b"edited"), result);
+
+        match self.code {
+            _ if !self.is_broken => FileAlerts::default(),
+            AlertCode::ConfigNotLoaded => FileAlerts::of_edit(&self.cluster.state, None, None),
+            AlertCode::PolicyUnapproved | AlertCode::ConfigNotApplied if self.process.seconds <= 20 => of_result(None),
+            AlertCode::PolicyUnapproved | AlertCode::ConfigNotApplied if self.process.seconds <= 40 => {
+                of_result(waiting(Obstacle::Compiling))
+            }
+            AlertCode::PolicyUnapproved => of_result(waiting(Obstacle::FailedStep("no leader".into()))),
+            AlertCode::ConfigNotApplied => {
+                of_result(Some(ProposalResult::Refused { component: "ban.wasm".into(), findings: Vec::new() }))
+            }
+            _ => FileAlerts::default(),
+        }
+    }
+
+    /// Raft knows its members half a minute after the start, and compares their states with the first round.
+    fn add_group_reading(&self, health: &mut Health) {
         let has_read = self.process.seconds > 30;
-        let alert = self.code.alert("", "");
         match self.code {
             AlertCode::SuperSilent => health.members[2].reachable = has_read.then_some(false),
-            AlertCode::SuperBehind | AlertCode::SuperDistant if !has_read => health.members[2].reachable = None,
-            AlertCode::SuperBehind => health.members[2].lag = Some(5_000),
+            AlertCode::SuperBehind => health.members[2].lag = Some(if has_read { 5_000 } else { u64::MAX }),
+            AlertCode::SuperDistant if !has_read => health.has_measured_voters = false,
             AlertCode::SuperDistant => {
                 let replica = store::Replica { key: NodeId([3; 32]), address: "far:1".into(), name: String::new() };
                 let round_trip = Duration::from_secs(1);
@@ -237,46 +435,31 @@ impl Scene {
                 health.settled_round = RoundId(1);
                 health.settled_ago = Duration::from_secs(self.process.seconds);
             }
+            // One walk has a super that has excluded itself, and the other a difference that the leader finds.
+            AlertCode::StateDiverged if self.round_s == 1 => {
+                (health.members[2].reachable, health.members[2].diverged) = (Some(false), has_read);
+            }
             AlertCode::StateDiverged => health.diverged = (self.process.rounds > 0).into(),
             AlertCode::SuperExcluded => health.exclusion = Some("empty its data_dir".into()),
-
-            AlertCode::ValidatorsMissing => health.validators = vec![("v".into(), false)],
-            AlertCode::ValidatorDiskLow if has_read => health.low_disks = vec!["v".into()],
-            AlertCode::ValidatorDiskLow => health.has_unknown_disk = true,
-            AlertCode::RecordsFewCopies => health.copies = CopiesHealth::missing(has_read),
-            AlertCode::BatchStuck => {
-                health.unsealed_batches = Some((7, 7));
-                health.stuck_batches.extend(has_read.then_some(7));
-            }
-            AlertCode::StatementRefused | AlertCode::StatementUnchecked if has_read => {
-                let report = AuditReport {
-                    checked: RoundId(1),
-                    settlement: None,
-                    problem: Some("it cannot continue".into()),
-                    is_difference: self.code == AlertCode::StatementRefused,
-                    signatures: Vec::new(),
-                };
-                health.audit_reports = vec![("v".into(), report)];
-            }
-            AlertCode::StatementRefused | AlertCode::StatementUnchecked => {
-                health.unreported_validators = vec!["v".into()];
-            }
-
-            AlertCode::PolicyUnapproved | AlertCode::ConfigNotApplied | AlertCode::ConfigNotLoaded => {
-                health.config_files.is_staging = !has_read;
-                health.config_files.not_applied = has_read.then_some(alert);
-            }
-            AlertCode::HistoryShort if !has_read => health.is_history_judged = false,
-            AlertCode::CertificateExpiring => health.expiring_certificate = Some(alert),
-            AlertCode::RestoreUnconfirmed => health.payout_hold = Some(alert),
             AlertCode::TimeJumped => health.members.truncate(1),
-            // The causes of these take long to set up, so they come as finished alerts, in a list that takes any.
-            AlertCode::HistoryShort | AlertCode::PayStopped | AlertCode::PoolOld | AlertCode::ChangesLost => {
-                health.checks.alerts.push(alert);
-            }
 
-            // The real sources find these.
-            AlertCode::SuperOverloaded
+            // These do not come from Raft.
+            AlertCode::ValidatorsMissing
+            | AlertCode::ValidatorDiskLow
+            | AlertCode::RecordsFewCopies
+            | AlertCode::BatchStuck
+            | AlertCode::StatementRefused
+            | AlertCode::StatementUnchecked
+            | AlertCode::PolicyUnapproved
+            | AlertCode::ConfigNotApplied
+            | AlertCode::ConfigNotLoaded
+            | AlertCode::HistoryShort
+            | AlertCode::CertificateExpiring
+            | AlertCode::RestoreUnconfirmed
+            | AlertCode::PayStopped
+            | AlertCode::PoolOld
+            | AlertCode::ChangesLost
+            | AlertCode::SuperOverloaded
             | AlertCode::ClockOff
             | AlertCode::ForgedCommand
             | AlertCode::TokenExpiring
@@ -301,9 +484,8 @@ impl Scene {
     async fn run(&mut self) -> Vec<Kind> {
         let name = self.code.name();
         let step_s = self.round_s.min(10);
-        let mut sent = Vec::new();
 
-        for step in 0..2_000 {
+        for step in 0..4_000 {
             tokio::time::advance(Duration::from_secs(step_s)).await;
             self.seconds += step_s;
             self.process.seconds += step_s;
@@ -312,21 +494,24 @@ impl Scene {
             }
 
             let health = self.health();
+            let loses_events = self.has(AlertCode::ChangesLost);
             let tracker = &mut self.process.tracker;
             tracker.update(tokio::time::Instant::now().into_std(), &health);
             let mut firing = tracker.announced();
             firing.retain(|alert| alert.code == name);
-            sent.extend(self.open.update(&firing, tracker).iter().map(|change| change.kind));
+            let is_firing = loses_events || !firing.is_empty();
+            self.reporter.has_lost_events = loses_events;
+            self.reporter.report_alerts(firing, tracker);
 
             // The first steps may show the alert before a source has noticed what it has missed.
-            if self.is_broken && !firing.is_empty() && step * step_s >= 10 {
-                return sent;
+            if self.is_broken && is_firing && step * step_s >= 10 {
+                break;
             }
-            if !self.is_broken && self.open.open().is_empty() {
-                return sent;
+            if !self.is_broken && self.reporter.alerts.open().is_empty() {
+                break;
             }
         }
-        sent
+        std::mem::take(&mut *self.sent.lock())
     }
 }
 

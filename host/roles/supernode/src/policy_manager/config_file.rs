@@ -25,7 +25,7 @@ use super::{PolicyError, PolicyManager, ProposalResult, describe_rejection, igno
 pub(super) struct LoadedFile {
     pub reading: FileReading,
     /// The entries at the start of this process.
-    first_entries: BTreeMap<FileKey, FileEntry>,
+    pub first_entries: BTreeMap<FileKey, FileEntry>,
     pub policies: BTreeMap<Slot, FilePolicy>,
     pub not_loaded: Option<NotLoaded>,
     pub loaded: Instant,
@@ -46,7 +46,7 @@ pub(super) struct FilePolicy {
     /// The result of the last attempt to read or apply it.
     pub result: Option<ProposalResult>,
     /// The version of the settings at that attempt. Other limits may admit a policy that was refused.
-    settings_version: u64,
+    pub settings_version: u64,
 }
 
 #[derive(Clone, Debug, Default)]

@@ -31,6 +31,33 @@ pub struct FileAlerts {
 }
 
 impl FileAlerts {
+    fn of(state: &State, file: &LoadedFile) -> Self {
+        let mut waiting = Vec::new();
+        let mut shared = Vec::new();
+        let mut is_staging = false;
+        let mut local = load_problems(file);
+
+        let node = file.reading.node;
+        for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
+            match waiting_policy(state, file, edit) {
+                Some(policy) => waiting.push(policy),
+                None if is_being_staged(file, edit) => is_staging = true,
+                None if edit.supers == [node] && !state.accepts_file_of(node) => {
+                    local.push(describe(state, file, edit));
+                }
+                None => shared.push(describe(state, file, edit)),
+            }
+        }
+
+        Self {
+            // A policy that takes long to compile can still be rejected.
+            is_staging: is_staging || waiting.iter().any(|policy| policy.obstacle == Obstacle::Compiling),
+            waiting,
+            not_applied: combine(AlertCode::ConfigNotApplied, &shared),
+            not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
+        }
+    }
+
     pub fn alerts(&self) -> impl Iterator<Item = Alert> {
         self.waiting.iter().map(Waiting::alert).chain(self.not_applied.clone()).chain(self.not_loaded.clone())
     }
@@ -55,32 +82,7 @@ impl PolicyManager {
     /// The edits that have not applied, in the files of all supers.
     pub fn file_alerts(&self) -> FileAlerts {
         let file = self.file();
-        let Some(file) = file.as_ref() else { return FileAlerts::default() };
-
-        let mut waiting = Vec::new();
-        let mut shared = Vec::new();
-        let mut is_staging = false;
-        let mut local = load_problems(file);
-        self.inner.group.read(|state| {
-            let node = file.reading.node;
-            for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
-                match waiting_policy(state, file, edit) {
-                    Some(policy) => waiting.push(policy),
-                    None if is_being_staged(file, edit) => is_staging = true,
-                    None if edit.supers == [node] && !state.accepts_file_of(node) => {
-                        local.push(describe(state, file, edit))
-                    }
-                    None => shared.push(describe(state, file, edit)),
-                }
-            }
-        });
-
-        FileAlerts {
-            waiting,
-            not_applied: combine(AlertCode::ConfigNotApplied, &shared),
-            not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
-            is_staging,
-        }
+        file.as_ref().map(|file| self.inner.group.read(|state| FileAlerts::of(state, file))).unwrap_or_default()
     }
 }
 
@@ -208,4 +210,46 @@ fn combine(code: AlertCode, problems: &[FileProblem]) -> Option<Alert> {
     }
     remedies.dedup();
     (!problems.is_empty()).then(|| code.alert(whats.join("; "), remedies.join("; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use config::{Component, PolicySource};
+    use kernel::operator::config_file::{FileEntry, FileReading};
+    use kernel::policies::decide::Slot;
+    use kernel::{AuthMethod, LogIndex, Operation, testing};
+
+    use super::super::config_file::FilePolicy;
+    use super::super::pending::PendingChange;
+    use super::*;
+
+    impl FileAlerts {
+        /// The alerts of the first super, whose file has a new ban policy. `component` is `None` if it is unreadable, and
+        /// `result` is that of this process's last attempt to apply it.
+        pub(crate) fn of_edit(state: &State, component: Option<&[u8]>, result: Option<ProposalResult>) -> Self {
+            let slot = Slot::Ban;
+            let source = PolicySource { component: Component::File("ban.wasm".into()), config: "{}".into() };
+            let change = component.map(|bytes| PendingChange::new(slot, &source, bytes.into(), AuthMethod::File));
+
+            let mut state = state.clone();
+            let mut reading = FileReading::new(state.meta.seats[0].holder.node, &[]);
+            reading.entries.clear();
+            for policy in
+                [state.slot(slot).row.active, change.as_ref().map(|change| change.policy)].into_iter().flatten()
+            {
+                let value = FileValue::Policy(policy);
+                reading.entries.insert(FileKey::Policy(slot), FileEntry { written: value.clone(), effective: value });
+                let mut report = testing::decision(Operation::ReadFile(Box::new(reading.clone())), "config file", 0);
+                report.by = AuthMethod::File;
+                state.apply(LogIndex(state.meta.applied.0 + 1), &kernel::Command::Operate(report)).reply.unwrap();
+            }
+
+            let policies = BTreeMap::from([(slot, FilePolicy { source, change, result, settings_version: 0 })]);
+            let first_entries = reading.entries.clone();
+            let loaded = std::time::Instant::now();
+            Self::of(&state, &LoadedFile { reading, first_entries, policies, not_loaded: None, loaded })
+        }
+    }
 }

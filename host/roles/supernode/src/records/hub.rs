@@ -6,6 +6,7 @@
 //! proposal fails, they are lost here: the next collector gathers signatures again, and validators send their evidence
 //! to the next leader.
 
+mod disk;
 mod lost_history;
 mod storage;
 mod stream;
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use api::directory::same_cluster;
 use api::view::LOST_HISTORY_HINT;
+pub(crate) use disk::DiskReport;
 use kernel::policies::decide::Slot;
 use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};

@@ -234,7 +234,7 @@ impl StatementsService {
 
         let has_signatures = !report.signatures.is_empty();
         let term = self.group.leadership().borrow().term;
-        if self.reports.lock().insert(node, (term, report)).is_none() {
+        if self.reports.insert(node, term, report) {
             let set = self.state(|state| state.validators.keys()).await?;
             self.reports.lock().retain(|node, _| set.contains(node));
             self.reports.first_report.send_replace(());

@@ -13,14 +13,14 @@ use kernel::records::past::RecordFacts;
 use kernel::{Command, Feature, NodeId, State};
 use wire::records::ValidatorHello;
 
-use super::Hub;
+use super::{DiskReport, Hub};
 
 /// Time between the leader's checks for facts that the log lacks.
 const FACTS_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct ValidatorStorage {
     report: StorageReport,
-    is_disk_low: bool,
+    disk: DiskReport,
     /// The certificate in the hello.
     newest_seal: Option<Box<Certificate>>,
     /// The facts of each directory of an earlier incarnation, with its signer.
@@ -39,7 +39,10 @@ impl Hub {
         let mut storage = self.inner.storage.lock();
         storage.retain(|known, _| set.contains(known));
         let newest_seal = hello.newest_seal.clone();
-        storage.insert(node, ValidatorStorage { report, is_disk_low: false, newest_seal, directories: Vec::new() });
+        storage.insert(
+            node,
+            ValidatorStorage { report, disk: DiskReport::of_new_stream(), newest_seal, directories: Vec::new() },
+        );
     }
 
     pub(super) fn update_report(&self, node: NodeId, update: impl FnOnce(&mut StorageReport)) {
@@ -50,13 +53,13 @@ impl Hub {
 
     pub(super) fn set_disk_low(&self, node: NodeId, is_low: bool) {
         if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
-            storage.is_disk_low = is_low;
+            storage.disk.note(is_low);
         }
     }
 
-    /// Whether each validator needs more disk space, by its last report to this process.
+    /// Whether each validator needs more disk space, if this process knows that.
     pub fn is_disk_low_by_validator(&self) -> BTreeMap<NodeId, bool> {
-        self.inner.storage.lock().iter().map(|(node, storage)| (*node, storage.is_disk_low)).collect()
+        self.inner.storage.lock().iter().filter_map(|(node, storage)| Some((*node, storage.disk.is_low()?))).collect()
     }
 
     pub(super) fn receive_directory(&self, node: NodeId, envelope: &[u8]) {

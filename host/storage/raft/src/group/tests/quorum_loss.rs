@@ -63,3 +63,28 @@ async fn one_slow_handshake_does_not_keep_a_super_distant() {
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(nodes[0].group.distant_member(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn restarted_supers_take_a_dead_one_neither_for_reachable_nor_for_near() {
+    let (network, nodes) = group(3).await;
+    let mut setups = Vec::new();
+    for node in nodes {
+        setups.push(node.kill().await);
+    }
+    let dead = setups.pop().unwrap().key();
+    let (first, second) =
+        tokio::join!(Node::start(&network, &setups[0], false), Node::start(&network, &setups[1], false));
+
+    let is_reachable = |node: &Node| node.group.members().unwrap().iter().find(|it| it.key == dead)?.reachable;
+    for _ in 0..200 {
+        assert!(is_reachable(&first) != Some(true) && is_reachable(&second) != Some(true));
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    assert_eq!([is_reachable(&first), is_reachable(&second)], [Some(false); 2]);
+
+    for other in [second.key(), dead] {
+        assert!(!first.group.has_measured_voters());
+        network.round_trips.lock().unwrap().insert((first.key(), other), Duration::from_millis(1));
+    }
+    assert!(first.group.has_measured_voters());
+}
