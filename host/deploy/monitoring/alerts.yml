@@ -5,7 +5,7 @@ groups:
       - alert: PingwardRoundsStalled
         expr: |-
           min by (cluster) (pingward_alerts{code="no_rounds"}) > 0
-          or on (cluster, about) (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRoundsStalled", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="no_rounds"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -22,7 +22,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="rounds_suspect"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="rounds_suspect"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardSuspectRounds", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="rounds_suspect"} or pingward_alerts{code="rounds_suspect", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="rounds_suspect"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -110,7 +114,7 @@ groups:
       - alert: PingwardNoLeader
         expr: |-
           min by (cluster) (pingward_alerts{code="no_majority"}) > 0
-          or on (cluster, about) (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardNoLeader", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="no_majority"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -127,8 +131,11 @@ groups:
           max by (cluster, name, node) (pingward_alerts{code="super_silent"}) > 0
           or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperSilent", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="super_silent"}
-            unless on (cluster) pingward_alerts{code="super_silent", name=""}
+            unless on (cluster, name, node) (
+              ALERTS{alertname="PingwardSuperSilent", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="super_silent"} or pingward_alerts{code="super_silent", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="super_silent"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -143,8 +150,11 @@ groups:
           max by (cluster, name, node) (pingward_alerts{code="super_behind"}) > 0
           or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperBehind", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="super_behind"}
-            unless on (cluster) pingward_alerts{code="super_behind", name=""}
+            unless on (cluster, name, node) (
+              ALERTS{alertname="PingwardSuperBehind", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="super_behind"} or pingward_alerts{code="super_behind", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="super_behind"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m
@@ -159,7 +169,11 @@ groups:
           max without (code) (pingward_alerts{code="super_distant"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperDistant", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="super_distant"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardSuperDistant", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="super_distant"} or pingward_alerts{code="super_distant", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="super_distant"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -174,7 +188,11 @@ groups:
           max without (code) (pingward_alerts{code="super_overloaded"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperOverloaded", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="super_overloaded"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardSuperOverloaded", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="super_overloaded"} or pingward_alerts{code="super_overloaded", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="super_overloaded"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -237,7 +255,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="state_diverged"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStateDiverged", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="state_diverged"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardStateDiverged", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="state_diverged"} or pingward_alerts{code="state_diverged", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="state_diverged"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -252,8 +274,11 @@ groups:
           max by (cluster, name, node) (pingward_alerts{code="forged_command"}) > 0
           or on (cluster, name, node) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardForgedCommand", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="forged_command"}
-            unless on (cluster) pingward_alerts{code="forged_command", name=""}
+            unless on (cluster, name, node) (
+              ALERTS{alertname="PingwardForgedCommand", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="forged_command"} or pingward_alerts{code="forged_command", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="forged_command"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -268,7 +293,11 @@ groups:
           max without (code) (pingward_alerts{code="link_doubted"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLinkDoubted", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="link_doubted"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardLinkDoubted", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="link_doubted"} or pingward_alerts{code="link_doubted", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="link_doubted"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -283,7 +312,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="members_refused"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardMembersRefused", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="members_refused"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardMembersRefused", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="members_refused"} or pingward_alerts{code="members_refused", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="members_refused"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -298,7 +331,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="restore_unconfirmed"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="restore_unconfirmed"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardRestoreUnconfirmed", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="restore_unconfirmed"} or pingward_alerts{code="restore_unconfirmed", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="restore_unconfirmed"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -313,7 +350,11 @@ groups:
           max without (code) (pingward_alerts{code="other_cluster"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardOtherCluster", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="other_cluster"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardOtherCluster", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="other_cluster"} or pingward_alerts{code="other_cluster", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="other_cluster"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -343,7 +384,11 @@ groups:
           max without (code) (pingward_alerts{code="clock_off"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardClockOff", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="clock_off"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardClockOff", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="clock_off"} or pingward_alerts{code="clock_off", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="clock_off"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -358,7 +403,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="time_jumped"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTimeJumped", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="time_jumped"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardTimeJumped", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="time_jumped"} or pingward_alerts{code="time_jumped", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="time_jumped"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -373,7 +422,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="token_expiring"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTokenExpiring", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="token_expiring"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardTokenExpiring", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="token_expiring"} or pingward_alerts{code="token_expiring", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="token_expiring"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -383,6 +436,25 @@ groups:
         annotations:
           summary: "The token of a named operator [expires soon](../security.md#renewals), or has expired."
           description: "`pingward operators list` shows whose it is. An admin renews their own token with `pingward operators add`. For another operator, revoke the name, and add it again if it is still needed."
+      - alert: PingwardTokenExpired
+        expr: |-
+          max by (cluster, about) (pingward_alerts{code="token_expiring", validity="expired"}) > 0
+          or on (cluster, about) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardTokenExpired", alertstate="firing"})
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardTokenExpired", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="token_expiring"} or pingward_alerts{code="token_expiring", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="token_expiring"} > 0, "about", "$1", "subject", "(.*)")
+            )
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The token of a named operator has expired, so the supers refuse it."
+          description: "`pingward operators list` shows whose it is. Revoke the name, and add it again if it is still needed."
   - name: pingward-policies
     rules:
       - alert: PingwardPolicyFaults
@@ -404,7 +476,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="pay_stopped"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPayStopped", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pay_stopped"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardPayStopped", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="pay_stopped"} or pingward_alerts{code="pay_stopped", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="pay_stopped"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -419,8 +495,11 @@ groups:
           max by (cluster, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0
           or on (cluster, name, slot) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyNotPrepared", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="policy_cannot_run"}
-            unless on (cluster) pingward_alerts{code="policy_cannot_run", name=""}
+            unless on (cluster, name, slot) (
+              ALERTS{alertname="PingwardPolicyNotPrepared", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="policy_cannot_run"} or pingward_alerts{code="policy_cannot_run", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="policy_cannot_run"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -465,7 +544,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="config_not_applied"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="config_not_applied"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardConfigNotApplied", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="config_not_applied"} or pingward_alerts{code="config_not_applied", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="config_not_applied"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 15m
@@ -480,7 +563,11 @@ groups:
           max without (code) (pingward_alerts{code="config_not_loaded"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardConfigNotLoaded", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="config_not_loaded"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardConfigNotLoaded", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="config_not_loaded"} or pingward_alerts{code="config_not_loaded", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="config_not_loaded"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 15m
@@ -497,7 +584,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="check_missing"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckMissing", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="check_missing"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardCheckMissing", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="check_missing"} or pingward_alerts{code="check_missing", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="check_missing"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -512,7 +603,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="checks_void"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksVoid", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_void"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardChecksVoid", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="checks_void"} or pingward_alerts{code="checks_void", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="checks_void"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -527,7 +622,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="checks_disagree"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_disagree"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardChecksDisagree", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="checks_disagree"} or pingward_alerts{code="checks_disagree", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="checks_disagree"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -542,7 +641,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="checks_excused"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardChecksExcused", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="checks_excused"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardChecksExcused", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="checks_excused"} or pingward_alerts{code="checks_excused", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="checks_excused"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -557,7 +660,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="check_faults"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCheckFaults", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="check_faults"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardCheckFaults", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="check_faults"} or pingward_alerts{code="check_faults", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="check_faults"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -572,7 +679,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="pool_empty"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pool_empty"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardPoolEmpty", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="pool_empty"} or pingward_alerts{code="pool_empty", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="pool_empty"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 2m
@@ -587,7 +698,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="pool_old"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPoolOld", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="pool_old"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardPoolOld", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="pool_old"} or pingward_alerts{code="pool_old", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="pool_old"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 2m
@@ -646,9 +761,9 @@ groups:
           description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
       - alert: PingwardBatchStuck
         expr: |-
-          max by (cluster, about) (pingward_alerts{code="batch_stuck"}) > 0
+          max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0
           unless on (cluster) pingward_alerts{code="validators_missing", quorum="lost"}
-          or on (cluster, about) (
+          or on (cluster) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardBatchStuck", alertstate="firing"})
             unless on (cluster) (pingward_alerts{code="batch_stuck"} == 0)
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
@@ -665,7 +780,11 @@ groups:
           max by (cluster, about) (pingward_alerts{code="validator_disk_low"}) > 0
           or on (cluster, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorDiskLow", alertstate="firing"})
-            unless on (cluster) (pingward_alerts{code="validator_disk_low"} == 0)
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardValidatorDiskLow", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="validator_disk_low"} or pingward_alerts{code="validator_disk_low", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="validator_disk_low"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 5m
@@ -710,8 +829,11 @@ groups:
           max by (cluster, name) (pingward_alerts{code="statement_refused"}) > 0
           or on (cluster, name) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementRefused", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="statement_refused"}
-            unless on (cluster) pingward_alerts{code="statement_refused", name=""}
+            unless on (cluster, name) (
+              ALERTS{alertname="PingwardStatementRefused", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="statement_refused"} or pingward_alerts{code="statement_refused", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="statement_refused"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 1m
@@ -726,8 +848,11 @@ groups:
           max by (cluster, name) (pingward_alerts{code="statement_unchecked"}) > 0
           or on (cluster, name) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardStatementUnchecked", alertstate="firing"})
-            unless on (cluster, name) pingward_alerts{code="statement_unchecked"}
-            unless on (cluster) pingward_alerts{code="statement_unchecked", name=""}
+            unless on (cluster, name) (
+              ALERTS{alertname="PingwardStatementUnchecked", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="statement_unchecked"} or pingward_alerts{code="statement_unchecked", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="statement_unchecked"} > 0, "name", "$1", "subject", "(.*)")
+            )
             and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m
@@ -759,7 +884,11 @@ groups:
           max without (code) (pingward_alerts{code="history_short"}) > 0
           or on (cluster, instance, about) (
             max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardHistoryShort", alertstate="firing"})
-            unless on (cluster, instance) (pingward_alerts{code="history_short"} == 0)
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardHistoryShort", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="history_short"} or pingward_alerts{code="history_short", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="history_short"} > 0, "about", "$1", "subject", "(.*)")
+            )
             and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
           )
         for: 10m
@@ -1174,6 +1303,21 @@ groups:
           severity: warning
         annotations:
           summary: "The TLS certificate of {{ $labels.instance }} expires soon, or has expired."
+          description: "Renew its files, and send the node `SIGHUP`; see Renewals (in the manual: page \"security\")."
+      - alert: PingwardCertificateExpired
+        expr: |-
+          pingward_certificate_expired == 1
+          or on (cluster, instance) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardCertificateExpired", alertstate="firing"})
+            unless on (cluster, instance) (up{job=~".*pingward.*"} == 1)
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} has expired, so clients refuse it."
           description: "Renew its files, and send the node `SIGHUP`; see Renewals (in the manual: page \"security\")."
       - alert: PingwardDiskFillingUp
         expr: |-

@@ -113,9 +113,8 @@ def read_rows():
             else:
                 check_keys(alert, required | {"code"}, optional | {"labels", "unless", "unanimous"})
                 alert["reads_alerts"] = True
-                # Only the 0 shows that all other subjects are fine. Beside an open alert, they can be unknown.
-                end = 'pingward_alerts{{code="{}"}}' + (" == 0" if has_subjects(alert) else "")
-                alert.setdefault("until", end.format(alert["code"]))
+                if not subject_label(alert):
+                    alert.setdefault("until", f'pingward_alerts{{code="{alert["code"]}"}}')
                 alert["expr"] = open_alert_query(alert)
         for panel in row["panels"]:
             check_keys(panel, {"title", "queries"}, {"unit", "stat"})
@@ -131,14 +130,18 @@ def labels_of(alert: Alert) -> list[str]:
     return sorted(set(LABEL.findall(alert["when"] + alert["action"])) - IDENTITY.keys())
 
 
-def has_subjects(alert: Alert) -> bool:
-    """Whether the label `about` tells the alerts of this rule apart, as it does for hooks."""
-    return alert.get("reads_alerts", False) and "labels" not in alert and set(labels_of(alert)) <= {"instance"}
+def subject_label(alert: Alert) -> str | None:
+    """The label that tells the alerts of this rule apart as hooks do, if each of them ends by itself."""
+    if not alert.get("reads_alerts") or "until" in alert:
+        return None
+    if "name" in labels_of(alert):
+        return "name"
+    return "about" if set(labels_of(alert)) <= {"instance"} else None
 
 
 def identity_of(alert: Alert) -> str:
     """The labels that tell the alerts of a rule apart."""
-    return ", ".join(["cluster", *labels_of(alert), *(["about"] if has_subjects(alert) else [])])
+    return ", ".join(["cluster", *labels_of(alert), *(["about"] if subject_label(alert) == "about" else [])])
 
 
 def open_alert_query(alert: Alert) -> str:
@@ -156,9 +159,20 @@ def open_alert_query(alert: Alert) -> str:
     return f"{query}\nunless on (cluster) {alert['unless']}" if "unless" in alert else query
 
 
+def ended_subjects(alert: Alert, scope: str) -> str:
+    """The firing alerts of a rule whose subjects are known to be fine. `scope` has the labels of their source."""
+    label, code = subject_label(alert), f'code="{alert["code"]}"'
+    # A super of an older release exports only the 0 that stands for all subjects.
+    return f"""\
+ALERTS{{alertname="{alert["name"]}", alertstate="firing"}}
+and on ({scope}) (pingward_alerts_unknown{{{code}}} or pingward_alerts{{{code}, {label}=""}} == 0)
+unless on ({scope}, {label}) label_replace(pingward_alerts_unknown{{{code}}} > 0, "{label}", "$1", "subject", "(.*)")"""
+
+
 def rule_query(alert: Alert, row: list[Alert]) -> str:
     """The query of a rule: its problem exists, or it fires and nobody can see whether the problem has ended."""
-    subject = "on (cluster, instance)" if is_about_node(alert) else "on (cluster)"
+    scope = "cluster, instance" if is_about_node(alert) else "cluster"
+    subject = f"on ({scope})"
     query: str = alert["expr"]
 
     # Nothing holds back the first exclusive alert of a row, which is the worst.
@@ -173,9 +187,8 @@ def rule_query(alert: Alert, row: list[Alert]) -> str:
         return expand(query)
 
     ends = f"unless {subject} ({until})"
-    if "code" in alert and "name" in labels_of(alert):
-        # The series without a name stands for all nodes that have none of their own.
-        ends = f'unless on (cluster, name) {until}\nunless on (cluster) pingward_alerts{{code="{alert["code"]}", name=""}}'
+    if subject_label(alert):
+        ends = f"unless on ({identity_of(alert)}) (\n{textwrap.indent(ended_subjects(alert, scope), '  ')}\n)"
 
     # The last line ends the alerts of a node or cluster that was removed from Prometheus.
     continued = f"""\

@@ -40,13 +40,14 @@ use wire::records::SigningSetup;
 use super::rig::{Rig, ask, key, no_records, node};
 
 /// The metrics of all roles.
-const ALL_ROLES: [&str; 12] = [
+const ALL_ROLES: [&str; 13] = [
     "process_cpu_seconds_total",
     "process_max_fds",
     "process_open_fds",
     "process_resident_memory_bytes",
     "process_start_time_seconds",
     "pingward_build_info",
+    "pingward_certificate_expired",
     "pingward_certificate_expiring",
     "pingward_connections_refused_total",
     "pingward_events_lagged_total",

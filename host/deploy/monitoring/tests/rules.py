@@ -61,7 +61,7 @@ def node_series(node, labels, changes, minutes, version="1"):
     """Yields the series of a node, with the changes of a scenario."""
     role = node.split("-")[0]
     texts = HEALTHY["all"] | HEALTHY[role] | (HEALTHY["leader"] if node == "super-1" else {})
-    known = {series.split("{")[0] for series in texts} | {"pingward_alerts"}
+    known = {series.split("{")[0] for series in texts} | {"pingward_alerts", "pingward_alerts_unknown"}
     of_role, of_node = changes.get(role, {}), changes.get(node, {})
     texts |= of_role | of_node
     if texts.pop("alerts", None) is not False and role == "super":

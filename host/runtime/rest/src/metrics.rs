@@ -117,6 +117,9 @@ impl Metrics {
         let is_expiring = certificate.and_then(ServedCertificate::expiry_warning).is_some();
         let help = "Whether the node serves a TLS certificate that expires soon, or has expired";
         series.add_gauge("certificate_expiring", help, Some(i64::from(is_expiring)));
+        let has_expired = certificate.is_some_and(ServedCertificate::has_expired);
+        let help = "Whether the node serves a TLS certificate that has expired";
+        series.add_gauge("certificate_expired", help, Some(i64::from(has_expired)));
 
         series
     }

@@ -93,6 +93,16 @@ impl Findings {
         self.ruled_out.contains(&code) && self.unknown.iter().all(|(other, _)| *other != code)
     }
 
+    /// The subjects that are unknown, with nodes by their display names. `None` if any subject may have the problem.
+    pub(super) fn unknown_subjects(&self, code: AlertCode) -> Option<impl Iterator<Item = &str>> {
+        let unknown = self.unknown.iter().filter(move |(other, _)| *other == code);
+        let subjects = unknown.map(move |(_, about)| {
+            let node = self.nodes.iter().find(|(other, node, _)| *other == code && node == about);
+            node.map_or(about, |(_, _, name)| name).as_str()
+        });
+        self.ruled_out.contains(&code).then_some(subjects)
+    }
+
     /// Each problem that a node is known not to have, with the node's display name.
     pub(super) fn absent_by_node(&self) -> impl Iterator<Item = (AlertCode, &str)> {
         let absent = self.nodes.iter().filter(|(code, about, _)| self.answer(code.name(), about, 0) == Answer::Absent);

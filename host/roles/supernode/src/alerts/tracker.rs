@@ -142,6 +142,29 @@ impl AlertTracker {
 
         let help = "Open alerts by code; missing if this super cannot tell, or if only the leader reports the code";
         series.add("alerts", help, open);
+        self.add_unknown(series, &announced);
+    }
+
+    /// Adds the subjects whose alerts must not end, although none is announced. Any series of a code shows that its
+    /// other subjects are fine, so Prometheus ends an alert when the hooks do, even for a subject that is gone.
+    fn add_unknown(&self, series: &mut Series, announced: &[Alert]) {
+        let unknown = Family::<Vec<(&'static str, String)>, Gauge>::default();
+        for code in AlertCode::ALL.iter().copied().filter(|code| self.is_sender(code.name())) {
+            let Some(subjects) = self.findings.unknown_subjects(code) else { continue };
+            let alerts = self.active.values().map(|problem| &problem.alert);
+            let waiting = alerts.filter(|alert| alert.code == code.name() && !announced.contains(alert));
+
+            let of_code = vec![("code", code.name().to_owned())];
+            unknown.get_or_create(&of_code).set(0);
+            for subject in subjects.chain(waiting.map(subject)) {
+                let mut labels = of_code.clone();
+                labels.extend((!subject.is_empty()).then(|| ("subject", subject.to_owned())));
+                unknown.get_or_create(&labels).set(1);
+            }
+        }
+
+        let help = "1 for each subject that may have an alert's problem; missing if that holds for all subjects";
+        series.add("alerts_unknown", help, unknown);
     }
 }
 
@@ -149,10 +172,16 @@ impl AlertTracker {
 fn labels(alert: &Alert) -> Vec<(&'static str, String)> {
     let mut labels = vec![("code", alert.code.to_string())];
     labels.extend_from_slice(&alert.labels);
-    if alert.labels.is_empty() && !alert.about.is_empty() {
+    let is_named = alert.labels.iter().any(|(label, _)| matches!(*label, "name" | "slot" | "rank"));
+    if !is_named && !alert.about.is_empty() {
         labels.push(("about", alert.about.clone()));
     }
     labels
+}
+
+/// The value of the label `name` or `about` in an alert's series.
+fn subject(alert: &Alert) -> &str {
+    alert.labels.iter().find(|(label, _)| *label == "name").map_or(&alert.about, |(_, name)| name)
 }
 
 fn is_of_each_super(code: &str) -> bool {

@@ -162,6 +162,11 @@ impl ServedCertificate {
         self.0.read().expiry_warning(system_time_ms())
     }
 
+    /// Whether it has expired by this machine's clock.
+    pub fn has_expired(&self) -> bool {
+        self.validity().is_some_and(|validity| validity.has_ended(system_time_ms()))
+    }
+
     pub(super) fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(Arc::clone(&self.0.read().config))
     }
@@ -302,10 +307,12 @@ mod tests {
 
         let served = ServedCertificate::new(expired);
         assert!(served.expiry_warning().unwrap().contains("expired at 2001-02-03"));
+        assert!(served.has_expired());
 
         let files = write(folder.path(), cert, key);
         assert_eq!([served.reload(&files).unwrap(), served.reload(&files).unwrap()], [true, false]);
         assert_eq!(served.expiry_warning(), None);
+        assert!(!served.has_expired());
 
         let error = served.reload(&write(folder.path(), old_cert, old_key)).unwrap_err();
         assert!(matches!(error.fault, FileFault::Expired(_)), "{error}");

@@ -53,9 +53,13 @@ impl TestSuper {
 
 /// The exported samples with this code. The one without further labels is the last.
 pub(crate) fn samples(tracker: &AlertTracker, code: AlertCode) -> Vec<String> {
+    samples_of("pingward_alerts", tracker, code)
+}
+
+fn samples_of(metric: &str, tracker: &AlertTracker, code: AlertCode) -> Vec<String> {
     let mut series = Series::default();
     tracker.add_to(&mut series);
-    let start = format!("pingward_alerts{{code=\"{}\"", code.name());
+    let start = format!("{metric}{{code=\"{}\"", code.name());
     let text = series.text(Format::OpenMetrics);
     let mut samples: Vec<String> = text.lines().filter_map(|line| line.strip_prefix(&start)).map(Into::into).collect();
     samples.sort();
@@ -114,6 +118,32 @@ fn each_subject_has_a_series_of_its_own() {
     let mut leader = TestSuper::new(Leader::This);
     leader.run(&["/a", "/\"b"].map(|path| code.alert("", "").about(path)));
     assert_eq!(leader.samples(code), [r#",about="/\"b"} 1"#, r#",about="/a"} 1"#, "} 0"]);
+}
+
+#[test]
+fn the_metrics_name_the_subjects_whose_alerts_must_not_end() {
+    let unknown = |node: &TestSuper, code| samples_of("pingward_alerts_unknown", &node.tracker, code);
+    let code = AlertCode::ChecksVoid;
+    let mut leader = TestSuper::new(Leader::This);
+    leader.health.members[2].reachable = Some(false);
+    leader.run(&[]);
+    assert!(unknown(&leader, AlertCode::SuperBehind).contains(&r#",subject="super-3"} 1"#.into()));
+
+    let problem = [code.alert("", "").about("super-1")];
+    leader.check(&problem);
+    assert_eq!(unknown(&leader, code), [r#",subject="super-1"} 1"#, "} 0"], "it is not announced yet");
+
+    leader.run(&problem);
+    assert_eq!(leader.run(&[]), problem);
+    leader.tracker.findings.note_unknown(code, "super-3");
+    assert!(leader.samples(code).is_empty());
+    assert_eq!(unknown(&leader, code), [r#",subject="super-3"} 1"#, "} 0"]);
+
+    for other in [Leader::Unknown, Leader::Other] {
+        leader.set_leader(other);
+        leader.run(&[]);
+        assert!(unknown(&leader, code).is_empty());
+    }
 }
 
 #[test]
