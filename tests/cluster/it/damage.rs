@@ -39,6 +39,7 @@ fn a_super_names_its_damaged_file_and_the_remedy() {
         flip_every_page(&file);
         for text in [site.doctor(), run_err(&site.folder, &["run", "--config", "node.toml"]).1] {
             assert!(text.contains(&format!("{name} is damaged")) && text.contains("replace this super"), "{text}");
+            assert!(text.contains("Replace a super") && !text.contains("cluster remove"), "{text}");
         }
         flip_every_page(&file);
     }

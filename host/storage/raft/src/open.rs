@@ -43,13 +43,15 @@ pub enum OpenError {
     /// The state was written with a log, and the log is missing.
     #[error(
         "the log of this state is missing, and with it the votes and entries that this replica acknowledged. Put the \
-         log's file back, or remove this replica from the group and add it again with an empty data_dir"
+         log's file back, or replace this super: {}",
+        store::REPLACE_SUPER
     )]
     LogLost,
     /// The state is missing, or ends before the first entry of the log.
     #[error(
-        "the state that this log continues is missing or too old: put the state's file back, or remove this replica \
-         from the group and add it again with an empty data_dir"
+        "the state that this log continues is missing or too old: put the state's file back, or replace this \
+         super: {}",
+        store::REPLACE_SUPER
     )]
     StateLost,
     /// An older release, which writes no log, changed the state after the log was written.

@@ -32,7 +32,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
-pub use disk::damage::{Damage, FileKind};
+pub use disk::damage::{Damage, FileKind, REPLACE_SUPER};
 #[cfg(any(test, feature = "lossy"))]
 pub use disk::lossy;
 pub use disk::{Disk, Verification, checksums_file, segments_folder};

@@ -20,10 +20,10 @@ impl Health {
     }
 
     pub(super) fn divergence_alerts(&self) -> Vec<Alert> {
-        let cure = |name: &str| format!("`pingward cluster remove {name}`, empty its data folder, and add it again");
+        let cure = |name: &str| format!("replace {name}: {}", store::REPLACE_SUPER);
         if self.has_wrong_state {
             let summary = "this super is excluded, because its state differs from that of the majority";
-            return vec![AlertCode::StateDiverged.alert(summary, format!("on another super: {}", cure("NAME")))];
+            return vec![AlertCode::StateDiverged.alert(summary, cure("this super"))];
         }
 
         let mut all = Vec::new();
@@ -34,14 +34,14 @@ impl Health {
         }
 
         if self.leads && self.is_disputed {
-            all.push(AlertCode::StateDiverged.alert(DISPUTE_SUMMARY, DISPUTE_HINT));
+            all.push(AlertCode::StateDiverged.alert(DISPUTE_SUMMARY, DISPUTE_HINT).about("dispute"));
         } else if self.diverged > self.excluded_supers() {
             // A super of an older release does not exclude itself.
             let summary = match self.diverged {
                 1 => "the state of one super differs from that of the majority; the log names it".to_owned(),
                 count => format!("the states of {count} supers differ from that of the majority; the log names them"),
             };
-            all.push(AlertCode::StateDiverged.alert(summary, cure("NAME")));
+            all.push(AlertCode::StateDiverged.alert(summary, cure("each such super")));
         }
         all
     }
@@ -61,7 +61,13 @@ mod tests {
         ] {
             let alerts = health.alerts();
             assert!(alerts.len() == 1 && alerts[0].summary.starts_with(start), "{alerts:?}");
-            assert!(alerts[0].hint.contains("pingward cluster remove"), "{alerts:?}");
+            assert_eq!(alerts[0].hint.contains("Replace a super"), !health.is_disputed, "{alerts:?}");
         }
+    }
+
+    #[test]
+    fn a_dispute_is_a_new_alert() {
+        let health = |is_disputed| Health { diverged: 1, leads: true, is_disputed, ..Health::default() };
+        assert!(!health(true).alerts()[0].is_same_problem(&health(false).alerts()[0]));
     }
 }

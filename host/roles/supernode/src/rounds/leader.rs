@@ -209,8 +209,8 @@ impl Supernode {
                 if self.count_diverged(differing.len()) {
                     tracing::error!(
                         supers = self.super_names(&differing),
-                        "the state of a super differs from that of the majority; remove it with `pingward cluster \
-                         remove`, empty its data folder and add it again"
+                        "the state of a super differs from that of the majority; replace it: {}",
+                        store::REPLACE_SUPER
                     );
                 }
                 return true;

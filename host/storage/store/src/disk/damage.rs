@@ -12,15 +12,26 @@ kernel::named_enum! {
     }
 }
 
+macro_rules! replace_super {
+    () => {
+        "follow \"Replace a super\" in the manual. Stop it, move its data folder away, start it, and run the two \
+         commands that it logs"
+    };
+}
+
+/// How to replace a super whose data is damaged or wrong.
+pub const REPLACE_SUPER: &str = replace_super!();
+
 impl FileKind {
     /// What to do if the file is damaged or lost. A copy of an old file must never replace the log or the state: the
     /// replica would forget what it has acknowledged.
     pub const fn remedy(self) -> &'static str {
         match self {
-            Self::State | Self::Log => {
-                "replace this super: run `pingward cluster remove NAME` on another one, move this data folder away, \
-                 and add this super again. If no other super has the data, run `pingward cluster restore` with a backup"
-            }
+            Self::State | Self::Log => concat!(
+                "replace this super: ",
+                replace_super!(),
+                ". If no other super has the data, run `pingward cluster restore` with a backup"
+            ),
             Self::Records => "start the node without this file, and it fetches the records again",
         }
     }

@@ -116,8 +116,8 @@ impl fmt::Display for Exclusion {
             ),
             Self::WrongState { round } => write!(
                 f,
-                "the state of this super differs from that of the majority after round {round}: run `pingward cluster \
-                 remove` for it on another super, empty its data_dir and add it again"
+                "the state of this super differs from that of the majority after round {round}; replace it: {}",
+                crate::REPLACE_SUPER
             ),
         }
     }

@@ -1,7 +1,9 @@
 //! The hints about supers that have a wrong state, forge requests or lie about a round.
 
 use api::view::AlertCode;
-use cluster::kit::{Site, last_round, start_followers, start_group, start_super, try_get, until, wait_for_rounds};
+use cluster::kit::{
+    Site, last_round, replace_super, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
+};
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::decide::{Policy, Slot};
 use kernel::round::{OpenRound, merge};
@@ -39,12 +41,11 @@ pub fn a_super_with_a_wrong_state_is_replaced() {
     let process = wrong.start();
     let alert = wait_for_hint(&site, AlertCode::StateDiverged, "super-3");
 
-    operate(&site, &command(&alert, "cluster remove", &[]));
+    assert!(alert.hint.contains("Replace a super"), "{alert:?}");
     process.stop();
     let refusal = cluster::kit::run_err(&wrong.folder, &["cluster", "restore", "--replace"]).1;
     assert!(refusal.contains("differs from that of the other supers"), "{refusal}");
-    std::fs::remove_dir_all(wrong.folder.join("data")).unwrap();
-    let _added_by_its_config = wrong.start();
+    let _replacement = replace_super(&wrong, &site);
     wait_for_voters(&site, 3);
     wait_for_end(&site, AlertCode::StateDiverged);
 }

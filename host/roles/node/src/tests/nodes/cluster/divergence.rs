@@ -67,7 +67,7 @@ async fn assert_excluded(node: &Node) {
     wait_for_alert(node, |alert| alert.code == "state_diverged").await;
     for route in ["/readyz", "/v1/status"] {
         let (_, text) = get(node, route).await;
-        assert!(text.contains("pingward cluster remove"), "{route}: {text}");
+        assert!(text.contains("Replace a super"), "{route}: {text}");
     }
     assert!(!wrong.leadership().borrow().ready);
 }
@@ -80,7 +80,7 @@ async fn assert_others_continue(cluster: &TestCluster, wrong: usize) {
         until(&group, |state| state.meta.settled.0 >= settled + 2).await;
         wait_for_alerts(right.node(), &["state_diverged"]).await;
         let (_, status) = get(right.node(), "/v1/status").await;
-        assert!(status.contains(&format!("pingward cluster remove super-{}", wrong + 1)), "{status}");
+        assert!(status.contains(&format!("replace super-{}", wrong + 1)), "{status}");
         assert_eq!(group.exclusion(), None);
     }
 }
