@@ -82,7 +82,12 @@ impl Editor<'_> {
             }
         }
 
-        if let Some(member) = members.iter().find(|member| member.key == key && member.reachable == Some(true)) {
+        for member in members.iter().filter(|member| member.key == key && member.reachable == Some(true)) {
+            // A super can lose its data and start again before its last answer is old.
+            if member.replica != self.core.id && self.confirm_address(member, &member.address).await.is_err() {
+                continue;
+            }
+
             let id = member.replica;
             let at = &member.address;
             return refuse(

@@ -128,6 +128,17 @@ async fn a_super_that_lost_its_disk_returns_as_another_replica() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_super_can_be_replaced_at_once_after_its_loss() {
+    let (network, mut nodes) = group(3).await;
+    nodes.pop().unwrap().kill().await;
+
+    let empty = Node::start(&network, &SuperSetup::new(2), false).await;
+    let new = in_time(nodes[0].group.add(key(2), empty.setup.address())).await.unwrap();
+    assert_eq!(in_time(nodes[0].group.promote(key(2))).await, Ok(new));
+    assert_eq!(nodes[0].group.members().unwrap().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_super_of_another_cluster_declines_an_offer() {
     let network = Arc::new(TestNetwork::default());
     let first = Node::start(&network, &SuperSetup::new(0), true).await;
