@@ -13,6 +13,7 @@ pub mod message;
 
 pub mod convert;
 
+pub mod certificate;
 pub mod codec;
 mod codes;
 pub mod frames;

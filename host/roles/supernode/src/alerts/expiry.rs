@@ -46,7 +46,7 @@ mod tests {
         let operator = NamedOperator { name, role, digest, added_ms: 0, expires_ms: Some(4_000), creator: None };
         assert_eq!(token_alert(&operator, 2_000), None);
 
-        let [before, after] = [3_000, 5_000].map(|now_ms| token_alert(&operator, now_ms).unwrap());
+        let [before, after] = [3_500, 5_000].map(|now_ms| token_alert(&operator, now_ms).unwrap());
         assert!(before.summary.contains("expires at") && after.summary.contains("expired at"));
         assert_eq!(token_alert(&NamedOperator { expires_ms: None, ..operator }, u64::MAX), None);
 

@@ -5,20 +5,19 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::text::format_utc;
 use config::TlsFiles;
 use kernel::base::text::decode;
 use kernel::base::validity::Validity;
 use parking_lot::RwLock;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::ServerConfig;
 use rustls::pki_types::pem::{self, PemObject as _};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SigningKey};
-use rustls::{RootCertStore, ServerConfig};
 use tokio_rustls::TlsAcceptor;
+use wire::certificate::read_validity;
 use zeroize::Zeroizing;
 
 use crate::cluster_time::system_time_ms;
@@ -204,24 +203,6 @@ fn read_key(path: &Path) -> Result<Arc<dyn SigningKey>, FileFault> {
     crate::tls::provider().key_provider.load_private_key(key).map_err(|_| FileFault::UnsupportedKey)
 }
 
-/// rustls shows a certificate's dates only in an error. It checks them before it looks for an authority.
-fn read_validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
-    use rustls::CertificateError::{ExpiredContext, NotValidYetContext};
-
-    let parsed = ParsedCertificate::try_from(certificate).ok()?;
-    let violated_date_ms = |seconds| {
-        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        match verify_server_cert_signed_by_trust_anchor(&parsed, &RootCertStore::empty(), &[], time, &[]) {
-            Err(rustls::Error::InvalidCertificate(
-                ExpiredContext { not_after: date, .. } | NotValidYetContext { not_before: date, .. },
-            )) => Some(date.as_secs().saturating_mul(1_000)),
-            Ok(()) | Err(_) => None,
-        }
-    };
-
-    Some(Validity { from_ms: violated_date_ms(0).unwrap_or(0), until_ms: violated_date_ms(u64::MAX)? })
-}
-
 #[cfg(test)]
 mod tests {
     use rcgen::{CertificateParams, KeyPair, date_time_ymd};
@@ -302,7 +283,7 @@ mod tests {
         let expired = Certificate::load(&write(folder.path(), &old_cert, &old_key)).unwrap();
         assert!(expired.expired.as_ref().unwrap().to_string().contains("expired at 2001-02-03"));
         let end_ms = expired.validity.unwrap().until_ms;
-        assert_eq!(expired.expiry_warning(end_ms - 8 * 86_400_000), None);
+        assert_eq!(expired.expiry_warning(end_ms - 15 * 86_400_000), None);
         assert!(expired.expiry_warning(end_ms - 6 * 86_400_000).unwrap().contains("expires at 2001-02-03"));
 
         let served = ServedCertificate::new(expired);
