@@ -22,6 +22,7 @@ use crate::policies::decide::Slot;
 use crate::{Feature, State};
 
 pub(crate) mod addresses;
+pub mod certificate;
 pub mod common_cause;
 pub mod damping;
 pub mod exchange;

@@ -383,6 +383,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
     let (policies, streams) =
         (PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()), ConnectedFollowers::default());
     let checker = Checker::new(CheckerContext {
+        node,
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),

@@ -19,6 +19,7 @@ mod backtest;
 mod backup;
 mod bans_and_claims;
 mod capture;
+mod certificates;
 mod check_secret;
 mod cli;
 mod config_file;

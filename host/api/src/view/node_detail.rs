@@ -79,8 +79,8 @@ pub struct NodeDetail {
     pub wallet: i64,
     /// A problem that needs attention, such as a ban that comes if the node stays away; null if there is none.
     pub warning: Option<String>,
-    /// What the warning is about: `suspension`, `ban`, `hold`, `failed_check`, `outdated` or `unpaid`. Unlike its text,
-    /// these stay the same during a countdown.
+    /// What the warning is about: `suspension`, `ban`, `hold`, `failed_check`, `outdated`, `unpaid`, `no_points` or
+    /// `certificate`. Unlike its text, these stay the same during a countdown.
     #[serde(default)]
     #[schema(required = true)]
     pub warning_causes: Vec<Cow<'static, str>>,

@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;
+use super::certificate::CertificateChange;
 use super::ipv6::Ipv6Results;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::base::limits::REPORT_ADDRESSES;
@@ -43,6 +44,9 @@ pub struct CheckColumns {
     /// What the names did over IPv6. Always `None` below feature level 8.
     #[n(5)]
     pub ipv6: Option<Ipv6Results>,
+    /// Ascending by position, and at most [`REPORT_ADDRESSES`]. Always `None` below feature level 13.
+    #[n(6)]
+    pub certificates: Option<Vec<Indexed<CertificateChange>>>,
 }
 
 impl CheckColumns {
@@ -55,6 +59,7 @@ impl CheckColumns {
             durations: vec![0; len],
             addresses: None,
             ipv6: None,
+            certificates: None,
         }
     }
 
@@ -67,9 +72,11 @@ impl CheckColumns {
 
     /// The address that was tried for the member at a position, if it was reported.
     pub fn address(&self, at: usize) -> Option<Ip> {
-        let addresses = self.addresses.as_deref()?;
-        let found = addresses.binary_search_by_key(&at, |address| address.index as usize).ok()?;
-        Some(addresses.get(found)?.value)
+        value_at(self.addresses.as_deref()?, at)
+    }
+
+    pub(super) fn certificate(&self, at: usize) -> Option<CertificateChange> {
+        value_at(self.certificates.as_deref()?, at)
     }
 
     /// Sets the result of the member at a position; does nothing beyond the end.
@@ -92,12 +99,10 @@ impl CheckColumns {
     }
 
     fn is_well_formed(&self, len: usize) -> bool {
-        let addresses = self.addresses.as_deref().unwrap_or_default();
         [self.outcomes.len(), self.reasons.len(), self.values.len(), self.durations.len()] == [len; 4]
             && self.ipv6.as_ref().is_none_or(|ipv6| ipv6.is_well_formed(len))
-            && addresses.len() <= REPORT_ADDRESSES
-            && addresses.is_sorted_by(|a, b| a.index < b.index)
-            && addresses.last().is_none_or(|last| (last.index as usize) < len)
+            && is_sparse_column(self.addresses.as_deref().unwrap_or_default(), len)
+            && is_sparse_column(self.certificates.as_deref().unwrap_or_default(), len)
     }
 
     /// The same columns for another queue of `len` members. `source` maps a position in that queue to one in these.
@@ -111,11 +116,25 @@ impl CheckColumns {
             if let Some(value) = self.address(from) {
                 columns.addresses.get_or_insert_default().push(Indexed { index: at as u32, value });
             }
+            if let Some(value) = self.certificate(from) {
+                columns.certificates.get_or_insert_default().push(Indexed { index: at as u32, value });
+            }
         }
 
         columns.ipv6 = self.ipv6.as_ref().map(|ipv6| ipv6.select(len, &source));
         columns
     }
+}
+
+fn value_at<T: Copy>(column: &[Indexed<T>], at: usize) -> Option<T> {
+    let found = column.binary_search_by_key(&at, |entry| entry.index as usize).ok()?;
+    Some(column.get(found)?.value)
+}
+
+fn is_sparse_column<T>(column: &[Indexed<T>], len: usize) -> bool {
+    column.len() <= REPORT_ADDRESSES
+        && column.is_sorted_by(|a, b| a.index < b.index)
+        && column.last().is_none_or(|last| (last.index as usize) < len)
 }
 
 /// The checks in a partial report.
@@ -249,6 +268,9 @@ impl CheckReport {
             }
             if !is_current || !state.has(Feature::Ipv6Results) {
                 columns.ipv6 = None;
+            }
+            if !is_current || !state.has(Feature::CertificateWarnings) {
+                columns.certificates = None;
             }
 
             let is_published =

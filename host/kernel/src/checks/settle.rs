@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::addresses;
+use super::certificate::ExpiringCertificate;
 use super::common_cause::Evidence;
 use super::damping::RecentFailures;
 use super::failure::Failure;
@@ -74,6 +75,22 @@ impl State {
         self.review_spot_checks(&findings, checks.base, fx);
 
         self.store_member_results(report, checks, &failures, fx);
+        if self.has(Feature::CertificateWarnings) {
+            self.store_certificates(checks, fx);
+        }
+    }
+
+    fn store_certificates(&mut self, checks: &CheckReport, fx: &mut Effects) {
+        let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
+        for (at, (node, member)) in queued.enumerate() {
+            // The round may have opened before the endpoint changed.
+            let Some(data) = member.profile.service.as_mut().filter(|data| data.since < checks.base) else { continue };
+            let certificate = ExpiringCertificate::after(data.certificate.as_ref(), checks, at);
+            if data.certificate != certificate {
+                data.certificate = certificate;
+                fx.store_profile(*node, member);
+            }
+        }
     }
 
     /// Stores the failure, the used patience and the addresses of each queued member. `failures` is in queue order.

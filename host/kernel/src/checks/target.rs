@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use super::addresses;
+use super::certificate::{CertificateChange, CertificateChanges};
 use super::ipv6::Ipv6Results;
 use super::report::CheckColumns;
 use super::result::{CheckOutcome, HostReason, Verdict};
@@ -16,7 +17,7 @@ use super::walk::Controls;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::members::{Absence, Member};
 use crate::round::Indexed;
-use crate::{Feature, FeatureLevel, Ip, NodeId, State};
+use crate::{Feature, FeatureLevel, Ip, NodeId, Seat, State};
 
 /// The endpoint of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct Targets {
     tried: Option<Vec<Option<Ip>>>,
     /// `None` below feature level 8.
     ipv6: Option<Ipv6Results>,
+    /// `None` outside of rounds, and below feature level 13.
+    certificates: Option<CertificateChanges>,
     pub(super) controls: Controls,
 }
 
@@ -85,7 +88,20 @@ impl Targets {
 
         let tried = if state.has(Feature::TriedAddresses) { Some(alloc::vec![None; queue.len()]) } else { None };
         let ipv6 = if state.has(Feature::Ipv6Results) { Some(Ipv6Results::new(queue.len())) } else { None };
-        Self { services, holders, tried, ipv6, controls: Controls::of(state, queue) }
+        Self { services, holders, tried, ipv6, certificates: None, controls: Controls::of(state, queue) }
+    }
+
+    /// Lets the super on this seat report the certificates that will soon expire.
+    #[must_use]
+    pub fn with_certificates(mut self, state: &State, queue: &[NodeId], seat: Seat) -> Self {
+        if state.has(Feature::CertificateWarnings) {
+            self.certificates = Some(CertificateChanges::new(state, queue, seat));
+        }
+        self
+    }
+
+    pub(super) fn certificate_changes(&self) -> Option<Vec<Indexed<CertificateChange>>> {
+        self.certificates.as_ref()?.report()
     }
 
     pub(super) fn is_listed(&self, position: usize) -> bool {
@@ -98,13 +114,16 @@ impl Targets {
         }
     }
 
-    /// Notes the addresses of a check.
+    /// Notes the addresses and the certificates of a check.
     pub(super) fn note_conclusion(&mut self, position: usize, conclusion: &Conclusion) {
         let Some(Some(service)) = self.services.get(position) else { return };
         if let Host::Name(_) = service.endpoint.host
             && let Some(ipv6) = &mut self.ipv6
         {
             ipv6.add(position, conclusion, service.resolved_ipv6);
+        }
+        if let Some(certificates) = &mut self.certificates {
+            certificates.add(position, conclusion);
         }
 
         let passed = addresses::preferred(conclusion.passed.iter().copied(), service.resolved.flatten());

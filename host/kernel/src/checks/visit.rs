@@ -8,6 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
+use super::certificate::Expiry;
 use super::exchange::{BATCH_BYTES, BATCH_CHECKS, Reply, Seed};
 use super::filter::Filter;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
@@ -103,6 +104,8 @@ pub struct Attempt {
     pub redirects: Vec<Redirect>,
     /// Time from connecting to the end of the last reply, without lookups, µs; 0 if nothing was dialled.
     pub duration_us: u32,
+    /// Of the verified certificates that need renewal, the one that ends first.
+    pub expiry: Option<Expiry>,
 }
 
 /// A redirect that was followed.
@@ -135,6 +138,7 @@ impl From<Verdict> for Visit {
             replies: [Err(verdict)].into(),
             redirects: Vec::new(),
             duration_us: 0,
+            expiry: None,
         };
         Self { attempts: [attempt].into(), lookup_us: 0, was_resolved: false }
     }
@@ -152,6 +156,8 @@ pub struct Conclusion {
     pub passed: Vec<Ip>,
     /// Whether an address of IPv6 neither accepted nor refused a connection. The super's link can cause that.
     pub is_ipv6_silent: bool,
+    /// The earliest of all addresses.
+    pub expiry: Option<Expiry>,
 }
 
 impl Visit {
@@ -181,7 +187,8 @@ impl Visit {
 
     /// `verdicts` has the component's verdict for each reply.
     fn conclude_from(&self, verdicts: &mut impl Iterator<Item = Verdict>) -> Conclusion {
-        let mut conclusion = Conclusion::default();
+        let expiry = self.attempts.iter().filter_map(|attempt| attempt.expiry).min();
+        let mut conclusion = Conclusion { expiry, ..Conclusion::default() };
         let mut deciding = None;
         for attempt in &self.attempts {
             let (request, verdict) = attempt.worst_verdict(verdicts);

@@ -415,6 +415,7 @@ impl CheckWalk {
         self.checks.unpublished.dedup();
         self.checks.columns.addresses = self.targets.tried_addresses(&self.checks.columns);
         self.checks.columns.ipv6 = self.targets.ipv6_results();
+        self.checks.columns.certificates = self.targets.certificate_changes();
 
         let has_failed =
             |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());

@@ -25,6 +25,8 @@ crate::named_enum! {
         NoPoints = "no_points",
         /// Another machine connects with the member's key.
         DuplicateKey = "duplicate_key",
+        /// A certificate that the checks of its service need will soon expire.
+        Certificate = "certificate",
     }
 }
 
@@ -51,7 +53,8 @@ impl Warning {
 }
 
 impl State {
-    /// Warns a member that its version will be rejected, or that the cluster pays nobody. The text does not change from round to round.
+    /// Warns a member that its version will be rejected, that the cluster pays nobody, or that its certificate expires.
+    /// The text does not change from round to round.
     pub fn cluster_warning(&self, node: &NodeId) -> Option<Warning> {
         let member = self.members.get(node)?;
         let version = member.profile.version;
@@ -74,7 +77,7 @@ Warning::new(WarningCause::Outdated, text)
             Warning::new(WarningCause::Unpaid, text)
         });
 
-        Warning::join([outdated, unpaid])
+        Warning::join([outdated, unpaid, self.certificate_warning(node, member)])
     }
 }
 

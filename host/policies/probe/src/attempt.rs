@@ -6,17 +6,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kernel::checks::certificate::{CertificateKind, Expiry};
 use kernel::checks::exchange::{Reply, Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::hop::{Hop, NotFollowed};
 use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::secret::Secret;
 use kernel::checks::visit::{ADDRESSES_PER_FAMILY, Attempt, Redirect, deciding_error, select_addresses};
-use rustls::ClientConfig;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wire::stagger;
 
+use crate::tls::TlsConfig;
 use crate::{Prober, Timing, http1, micros, stream, tls, udp};
 
 /// How long a silent address is awaited if another one has answered. TCP repeats a lost first packet after a second.
@@ -45,6 +46,7 @@ impl Plan<'_> {
             paused: Duration::ZERO,
             is_reached: true,
             redirects: Vec::new(),
+            expiry: None,
         };
 
         let mut replies = vec![client.fetch(0, &self.first).await];
@@ -70,6 +72,7 @@ impl Plan<'_> {
             replies,
             redirects: client.redirects,
             duration_us,
+            expiry: client.expiry,
         }
     }
 
@@ -95,6 +98,7 @@ struct Client<'a> {
     paused: Duration,
     is_reached: bool,
     redirects: Vec<Redirect>,
+    expiry: Option<Expiry>,
 }
 
 impl Client<'_> {
@@ -152,10 +156,15 @@ impl Client<'_> {
             let (tcp, address) =
                 self.dial(hop, addresses, |address| stream::connect(address, max_bytes, has_tls)).await?;
 
+            let deadline = self.deadline();
             let talk = async {
                 // The state of a handshake is large, and checks without TLS should not have to copy it.
                 let connection: Box<dyn stream::Connection> = match tls {
-                    Some(config) => Box::new(Box::pin(tls::connect(config, &hop.endpoint, address.ip(), tcp)).await?),
+                    Some(config) => {
+                        let (stream, expiry) = Box::pin(tls::connect(config, &hop.endpoint, address.ip(), tcp)).await?;
+                        self.note_expiry(hop, expiry);
+                        Box::new(stream)
+                    }
                     None => Box::new(tcp),
                 };
                 if hop.transport.is_http() {
@@ -164,7 +173,7 @@ impl Client<'_> {
                     stream::exchange(connection, request).await
                 }
             };
-            timeout_at(self.deadline(), talk).await.map_err(|_| plan.too_late())??
+            timeout_at(deadline, talk).await.map_err(|_| plan.too_late())??
         };
 
         reply.seed = plan.seed;
@@ -175,7 +184,16 @@ impl Client<'_> {
         Ok(reply)
     }
 
-    async fn tls_config(&mut self, transport: Transport) -> Result<Option<Arc<ClientConfig>>, HostReason> {
+    /// The certificate of another host counts too, because its end fails the check.
+    fn note_expiry(&mut self, hop: &Hop, expiry: Option<Expiry>) {
+        let Some(mut expiry) = expiry else { return };
+        if hop.has_left_host {
+            expiry.kind = CertificateKind::OtherHost;
+        }
+        self.expiry = Some(self.expiry.map_or(expiry, |earlier| earlier.min(expiry)));
+    }
+
+    async fn tls_config(&mut self, transport: Transport) -> Result<Option<TlsConfig>, HostReason> {
         if !transport.has_tls() {
             return Ok(None);
         }

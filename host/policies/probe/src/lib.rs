@@ -8,6 +8,7 @@
 
 mod attempt;
 mod errors;
+mod expiry;
 mod http1;
 mod names;
 mod resolver;
@@ -23,6 +24,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{BoxFuture, join_all};
+use kernel::checks::certificate::Expiry;
 use kernel::checks::exchange::{Reply, Request, Seed, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::hop::Hop;
@@ -80,18 +82,20 @@ pub struct Exchange {
     pub address: Option<SocketAddr>,
     /// The redirects that led to the reply.
     pub redirects: Vec<Redirect>,
+    /// The certificate that needs renewal first, at any address.
+    pub expiry: Option<Expiry>,
 }
 
 impl Exchange {
     /// Concludes a visit, and keeps the deciding reply.
     pub fn deciding(visit: Visit, grade: impl FnMut(&[Reply]) -> Vec<Verdict>) -> (Self, Conclusion) {
         let conclusion = visit.clone().conclude(grade);
-        let Conclusion { result, address, request, .. } = conclusion;
+        let Conclusion { result, address, request, expiry, .. } = conclusion;
         let attempt = visit.attempts.into_iter().find(|attempt| attempt.address == address);
         let (replies, mut redirects) = attempt.map(|attempt| (attempt.replies, attempt.redirects)).unwrap_or_default();
         redirects.retain(|redirect| redirect.request == request);
         let reply = replies.into_iter().nth(request).unwrap_or(Err(result.verdict));
-        (Self { reply, duration_us: result.duration_us, address, redirects }, conclusion)
+        (Self { reply, duration_us: result.duration_us, address, redirects, expiry }, conclusion)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Exchanges with servers that the tests start on loopback.
 
+mod expiry;
 mod http1;
 mod names;
 mod namespace;

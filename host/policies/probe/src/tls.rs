@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, io};
 
+use kernel::checks::certificate::Expiry;
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::service::Endpoint;
 use rustls::client::Resumption;
 use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::ServerName;
+use rustls::pki_types::{ServerName, UnixTime};
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::{CertificateResult, ErrorKind};
 use tokio::sync::Mutex;
@@ -20,6 +21,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::errors::{is_exhaustion, stream_reason};
+use crate::expiry::first_expiry;
 use crate::stream::LimitedStream;
 
 /// The bytes that a service may send for TLS itself: the longest handshake that rustls accepts, and a further record.
@@ -52,6 +54,14 @@ struct Loaded {
 struct Configs {
     https: Arc<ClientConfig>,
     tls: Arc<ClientConfig>,
+    roots: Arc<RootCertStore>,
+}
+
+/// A config with its authorities, which rustls does not give back.
+#[derive(Debug)]
+pub(crate) struct TlsConfig {
+    client: Arc<ClientConfig>,
+    roots: Arc<RootCertStore>,
 }
 
 impl Default for Authorities {
@@ -94,7 +104,7 @@ impl Authorities {
             || loaded.read_at.elapsed() >= if has_failed { RETRY_AFTER } else { RELOAD_AFTER }
     }
 
-    pub(crate) async fn config(&self, transport: Transport) -> Result<Arc<ClientConfig>, HostReason> {
+    pub(crate) async fn config(&self, transport: Transport) -> Result<TlsConfig, HostReason> {
         let mut loaded = Arc::clone(&self.loaded).lock_owned().await;
         if loaded.as_ref().is_none_or(|loaded| self.is_outdated(loaded)) {
             self.requests.reload.store(false, Ordering::Relaxed);
@@ -109,7 +119,8 @@ impl Authorities {
         }
 
         let configs = loaded.as_ref().ok_or(HostReason::Busy)?.configs.as_ref().map_err(|reason| *reason)?;
-        Ok(Arc::clone(if transport.is_http() { &configs.https } else { &configs.tls }))
+        let client = Arc::clone(if transport.is_http() { &configs.https } else { &configs.tls });
+        Ok(TlsConfig { client, roots: Arc::clone(&configs.roots) })
     }
 }
 
@@ -129,31 +140,39 @@ fn build_configs(found: CertificateResult) -> Result<Configs, HostReason> {
     let provider = aws_lc_rs::default_provider();
     provider.secure_random.fill(&mut [0]).map_err(|_| HostReason::Busy)?;
 
+    let roots = Arc::new(roots);
     let mut tls = ClientConfig::builder_with_provider(Arc::new(provider))
         .with_safe_default_protocol_versions()
         .map_err(|_| HostReason::NoAuthorities)?
-        .with_root_certificates(roots)
+        .with_root_certificates(Arc::clone(&roots))
         .with_no_client_auth();
     // A resumed session has no certificate, and would hide one that has expired.
     tls.resumption = Resumption::disabled();
 
     let mut https = tls.clone();
     https.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Configs { https: Arc::new(https), tls: Arc::new(tls) })
+    Ok(Configs { https: Arc::new(https), tls: Arc::new(tls), roots })
 }
 
-/// The certificate must be for the endpoint's name, or for `ip` if it has none.
+/// The certificate must be for the endpoint's name, or for `ip` if it has none. Also returns the end of a certificate
+/// that needs renewal.
 pub(crate) async fn connect(
-    config: Arc<ClientConfig>,
+    config: TlsConfig,
     endpoint: &Endpoint,
     ip: IpAddr,
     stream: LimitedStream,
-) -> Result<TlsStream<LimitedStream>, HostReason> {
+) -> Result<(TlsStream<LimitedStream>, Option<Expiry>), HostReason> {
     let name = match endpoint.server_name() {
         Some(name) => ServerName::try_from(name.to_owned()).map_err(|_| HostReason::CertificateName)?,
         None => ip.into(),
     };
-    TlsConnector::from(config).connect(name, stream).await.map_err(|error| handshake_reason(&error))
+    let algorithms = config.client.crypto_provider().signature_verification_algorithms.all;
+    let connected = TlsConnector::from(config.client).connect(name, stream).await;
+    let stream = connected.map_err(|error| handshake_reason(&error))?;
+
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let expiry = first_expiry(chain, &config.roots, algorithms, UnixTime::now());
+    Ok((stream, expiry))
 }
 
 fn handshake_reason(error: &io::Error) -> HostReason {

@@ -70,6 +70,8 @@ struct Inner {
 
 /// The parts of a super that its checks use.
 pub struct CheckerContext {
+    /// This super's key.
+    pub node: NodeId,
     pub group: Group,
     pub policies: PolicyManager,
     pub streams: ConnectedFollowers,
@@ -153,7 +155,13 @@ impl Checker {
         connections: usize,
     ) -> RunningChecks {
         let context = &self.inner.context;
-        let targets = context.group.read(|state| Targets::of(state, queue));
+        let targets = context.group.read(|state| {
+            let targets = Targets::of(state, queue);
+            match state.meta.seats.iter().find(|row| row.holder.node == context.node) {
+                Some(row) => targets.with_certificates(state, queue, row.seat),
+                None => targets,
+            }
+        });
         let walk = CheckWalk::new(plan, open, Arc::clone(queue), targets, secret, elapsed_us(zero));
         context.engine.start(self.job(walk, zero, connections))
     }

@@ -119,6 +119,7 @@ fn create_part(
 
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerContext {
+        node,
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),

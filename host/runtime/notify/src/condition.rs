@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use api::kinds::Place;
-use api::view::{Cause, NodeDetail};
+use api::view::{Cause, CheckView, NodeDetail};
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::checks::result::CheckOutcome;
@@ -117,14 +117,17 @@ impl Condition {
             })
         });
 
-        let check = node.check.as_ref().filter(|check| detail.warning.is_none() && check.warning().is_some());
+        // A warning about a certificate lasts for days, and must not hide a failed check.
+        let shows_check = detail.warning.is_none() || is_only_certificate(&detail.warning_causes);
+        let check = node.check.as_ref().filter(|check| shows_check && check.warning().is_some());
+        let warnings = check.and_then(CheckView::warning).into_iter().chain(detail.warning.clone());
         let check_cause = check.map(|_| WarningCause::FailedCheck.name().into());
         let mut next = Self {
             standing,
             reason: detail.reason.clone(),
             cause: detail.cause.clone(),
             until_ms: detail.earliest_return,
-            warning: detail.warning.clone().or_else(|| check?.warning()),
+            warning: warnings.reduce(|first, second| format!("{first}; {second}")),
             warning_causes: detail.warning_causes.iter().cloned().chain(check_cause).collect(),
             check_reason: check.and_then(|check| check.reason_code),
             offline,
@@ -144,7 +147,12 @@ impl Condition {
 
     /// Call this unless the node is known to serve. A ban or a suspect round removes a warning too, but is no all-clear.
     pub fn keep_warning_of(&mut self, before: &Self) {
-        if !self.needs_attention() {
+        // Neither removes a warning about a certificate, so its end is real.
+        if is_only_certificate(&before.warning_causes) && !self.is_dropped {
+            return;
+        }
+
+        if !self.needs_attention() || is_only_certificate(&self.warning_causes) && before.needs_attention() {
             self.warning.clone_from(&before.warning);
             self.warning_causes.clone_from(&before.warning_causes);
             self.check_reason = before.check_reason;
@@ -215,22 +223,24 @@ impl Condition {
         if let Some(warning) = &self.warning
             && self.has_new_warning(before)
         {
-            all.push(self.report_warning(warning, subject));
+            all.push(self.report_warning(warning, before, subject));
         } else if before.needs_attention() && !self.needs_attention() {
-            all.push(subject.cleared());
+            all.push(Notification { clears_certificate: has_certificate(&before.warning_causes), ..subject.cleared() });
         }
 
         all
     }
 
     /// Words a warning. Only an early warning of a suspension, ban or hold names what failed.
-    fn report_warning(&self, warning: &str, subject: Subject<'_>) -> Notification {
+    fn report_warning(&self, warning: &str, before: &Self, subject: Subject<'_>) -> Notification {
         let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
         let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
         let cause = if is_early { self.cause.as_ref() } else { None };
 
         let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
-        if self.warning_causes.iter().all(|cause| is_failure(cause)) {
+        let is_known =
+            |cause: &str| cause == WarningCause::Certificate.name() && has_certificate(&before.warning_causes);
+        if self.warning_causes.iter().all(|cause| is_failure(cause) || is_known(cause)) {
             subject.failure_warning(warning, cause)
         } else {
             subject.warning(warning, cause)
@@ -244,7 +254,8 @@ impl Condition {
             return false;
         }
 
-        let has_new_cause = self.warning_causes.iter().any(|cause| !before.warning_causes.contains(cause));
+        let mut causes = self.warning_causes.iter().filter(|cause| *cause != WarningCause::NoPoints.name());
+        let has_new_cause = causes.any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
         let (Some(text), Some(earlier)) = (&self.warning, &before.warning) else { return true };
         if self.warning_causes.is_empty() {
@@ -252,6 +263,16 @@ impl Condition {
         }
         has_new_cause && !before.warning_causes.is_empty() || has_new_reason
     }
+}
+
+fn has_certificate(causes: &[Cow<'static, str>]) -> bool {
+    causes.iter().any(|cause| cause == WarningCause::Certificate.name())
+}
+
+/// Whether a certificate is all that needs attention.
+fn is_only_certificate(causes: &[Cow<'static, str>]) -> bool {
+    let minor = [WarningCause::Certificate, WarningCause::NoPoints].map(WarningCause::name);
+    has_certificate(causes) && causes.iter().all(|cause| minor.contains(&cause.as_ref()))
 }
 
 /// Compares warnings of supers that send no causes. Units are short words, and a noun begins as its plural does.
@@ -265,7 +286,7 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
-    use api::view::{CheckView, ListMembership, NodeView};
+    use api::view::{ListMembership, NodeView};
 
     #[test]
     fn a_warning_is_new_only_with_a_new_cause() {
@@ -312,6 +333,36 @@ mod tests {
         assert_eq!(update("failed", "down", true), []);
         assert_eq!(update("unknown", "down", true), [], "a missing result is no all-clear");
         assert_eq!(update("passed", "up", false), [Kind::Resolved, Kind::Cleared]);
+    }
+
+    #[test]
+    fn a_certificate_is_reported_once_and_neither_hides_nor_repeats_a_failure() {
+        let mut condition = Condition::default();
+        let mut update = |outcome: &'static str, presence: &'static str, causes: &[&'static str]| {
+            let node = NodeView {
+                standing: Some("good".into()),
+                list: Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped: false }),
+                presence: Some(presence.into()),
+                check: Some(CheckView { outcome: outcome.into(), ..CheckView::default() }),
+                ..NodeView::default()
+            };
+            let warning = causes.first().map(|_| causes.join("; "));
+            let warning_causes = causes.iter().map(|cause| (*cause).into()).collect();
+            let detail = NodeDetail { node, warning, warning_causes, ..NodeDetail::default() };
+            let next = condition.updated(&detail, Duration::ZERO).unwrap();
+            let changes = next.changes_since(&condition, Subject { node: NodeId([0; 32]), name: None, time_ms: 0 });
+            condition = next;
+            changes.iter().map(|sent| (sent.kind, sent.warns_of_failure)).collect::<Vec<_>>()
+        };
+
+        assert_eq!(update("passed", "up", &["certificate"]), [(Kind::Warning, false)]);
+        assert_eq!(update("passed", "up", &["certificate", "no_points"]), []);
+        assert_eq!(update("failed", "up", &["certificate"]), [(Kind::Warning, true)]);
+        assert_eq!(update("failed", "down", &["ban", "certificate"]), [(Kind::Warning, true)]);
+        assert_eq!(update("unknown", "unknown", &["certificate"]), []);
+        assert_eq!(update("failed", "down", &["ban", "certificate"]), []);
+        assert_eq!(update("passed", "up", &["certificate"]), []);
+        assert_eq!(update("unknown", "unknown", &[]), [(Kind::Cleared, false)]);
     }
 
     #[test]

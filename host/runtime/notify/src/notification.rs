@@ -52,6 +52,9 @@ pub struct Notification {
     /// Whether it warns only of a failure and of its consequences.
     #[serde(skip)]
     pub(crate) warns_of_failure: bool,
+    /// Whether it ends a warning about a certificate, which no text about an outage covers.
+    #[serde(skip)]
+    pub(crate) clears_certificate: bool,
     /// Whether it says that the node has left the network.
     #[serde(skip)]
     pub(crate) reports_leaving: bool,
@@ -130,6 +133,7 @@ impl Notification {
             alert: None,
             super_url: None,
             warns_of_failure: false,
+            clears_certificate: false,
             reports_leaving: false,
             begins_probation: false,
             may_have_arrived: false,

@@ -39,7 +39,7 @@ impl Symptoms {
 
         notification.is_symptom = match notification.kind {
             Kind::Warning => begin(&mut self.has_warning, has_failed && notification.warns_of_failure),
-            Kind::Cleared => std::mem::take(&mut self.has_warning),
+            Kind::Cleared => std::mem::take(&mut self.has_warning) && !notification.clears_certificate,
             Kind::Warned => begin(&mut self.has_standing, has_failed),
             // Scattered misses can add up to a suspension, which no other text would mention.
             Kind::Suspended => begin(&mut self.has_standing, is_reported),

@@ -124,13 +124,18 @@ pub fn start_super(parent: &Path, more: &str) -> (Site, Process) {
 
 /// Starts three supers with rounds of a second, and waits until all vote. `more` continues the section `[round]`.
 pub fn start_group(parent: &Path, more: &str) -> ([Site; 3], Vec<Process>) {
+    start_group_with(parent, more, |site| Process::start(&site.name, &site.folder, &["run"]))
+}
+
+/// Like [`start_group`]. `start` must not wait for the super.
+pub fn start_group_with(parent: &Path, more: &str, start: impl Fn(&Site) -> Process) -> ([Site; 3], Vec<Process>) {
     let sites = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(parent, name, 1_000, more));
     let group = format!("{:?}\nauto_join = true", sites.each_ref().map(|site| &site.grpc));
     for site in &sites {
         site.edit_config(&format!("[{:?}]", site.grpc), &group);
     }
     // No super answers before all have started.
-    let running = sites.iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
+    let running = sites.iter().map(start).collect();
     until("three voters", || {
         let group = run(&sites[0].folder, &["cluster", "members", "--output", "json"]).stdout;
         let group: Value = serde_json::from_slice(&group).ok()?;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
-use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde::{Deserialize, Serialize};
 
@@ -34,11 +35,13 @@ pub struct Website {
     required_header: Option<String>,
     /// The name in the certificate, and the file to which the server writes the certificate. `None` for plain HTTP.
     tls: Option<(String, PathBuf)>,
+    /// A PEM file with a certificate and its key, which is read for each connection.
+    renewable: Option<PathBuf>,
 }
 
 impl Website {
     pub const fn new(content: Content) -> Self {
-        Self { content, required_header: None, tls: None }
+        Self { content, required_header: None, tls: None, renewable: None }
     }
 
     pub fn fixed(head: &str, body: &str) -> Self {
@@ -54,6 +57,12 @@ impl Website {
     #[must_use]
     pub fn with_tls(self, name: &str, certificate_file: &Path) -> Self {
         Self { tls: Some((name.into(), certificate_file.into())), ..self }
+    }
+
+    /// Serves only HTTPS, with the certificate and the key that this PEM file has at each connection.
+    #[must_use]
+    pub fn with_certificate_in(self, file: &Path) -> Self {
+        Self { renewable: Some(file.into()), ..self }
     }
 
     /// Starts the server's process.
@@ -78,8 +87,8 @@ impl Website {
             let is_local = |stream: &TcpStream| stream.peer_addr().is_ok_and(|peer| peer.ip().is_loopback());
             for stream in listener.incoming().flatten().filter(is_local) {
                 counter.fetch_add(1, Ordering::SeqCst);
-                match &tls {
-                    Some(tls) => self.answer(StreamOwned::new(ServerConnection::new(Arc::clone(tls)).unwrap(), stream)),
+                match self.renewable.as_deref().map(read_tls_config).or_else(|| tls.clone()) {
+                    Some(tls) => self.answer(StreamOwned::new(ServerConnection::new(tls).unwrap(), stream)),
                     None => self.answer(stream),
                 }
             }
@@ -113,11 +122,20 @@ fn tls_config(name: &str, certificate_file: &Path) -> Arc<ServerConfig> {
     std::fs::write(certificate_file, certified.cert.pem()).unwrap();
 
     let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
+    server_config(certified.cert.der().clone(), key.into())
+}
+
+fn read_tls_config(file: &Path) -> Arc<ServerConfig> {
+    let pem = std::fs::read(file).unwrap();
+    server_config(CertificateDer::from_pem_slice(&pem).unwrap(), PrivateKeyDer::from_pem_slice(&pem).unwrap())
+}
+
+fn server_config(certificate: CertificateDer<'static>, key: PrivateKeyDer<'static>) -> Arc<ServerConfig> {
     let config = ServerConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(vec![certified.cert.der().clone()], key.into())
+        .with_single_cert(vec![certificate], key)
         .unwrap();
     Arc::new(config)
 }

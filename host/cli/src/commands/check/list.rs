@@ -17,6 +17,7 @@ use kernel::checks::exchange::{self, Transport};
 use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::checks::service::{Endpoint, text_with_address};
+use net::cluster_time::system_time_ms;
 use probe::{Exchange, Prober, Timing};
 use serde_json::{Value, json};
 
@@ -54,6 +55,7 @@ struct Row {
     has_several_addresses: bool,
     redirect: Option<String>,
     redirect_hint: Option<&'static str>,
+    warning: Option<String>,
 }
 
 impl ListCheck {
@@ -147,6 +149,7 @@ impl ListCheck {
             has_several_addresses,
             redirect_hint: exchange.reply.as_ref().ok().and_then(redirect_hint),
             redirect: exchange.reply.as_ref().ok().and_then(redirect_target),
+            warning: exchange.expiry.map(|expiry| expiry.text(system_time_ms())),
         })
     }
 }
@@ -165,10 +168,15 @@ fn count(rows: &[Row], outcome: CheckOutcome) -> usize {
 
 fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
     let mut columns = Columns::new(&["result", "line", "url", "time", "cause"]).hiding_first(&["time", "line"]);
-    for Row { line, url, outcome, view, address, has_several_addresses, redirect, .. } in rows {
+    for Row { line, url, outcome, view, address, has_several_addresses, redirect, warning, .. } in rows {
         let target = redirect.as_ref().map(|target| format!("; redirects to {target}")).unwrap_or_default();
         let failed_at = address.filter(|_| *has_several_addresses && *outcome == CheckOutcome::Failed);
         let cause = text_with_address(&field(&view.text), failed_at.map(|address| address.ip().into())) + &target;
+        let cause = match warning {
+            Some(warning) if view.text.is_none() => format!("warning: {warning}"),
+            Some(warning) => format!("{cause}; warning: {warning}"),
+            None => cause,
+        };
         columns.row([field(&view.outcome), field(line), url.clone(), rtt(view.duration_us), cause]);
     }
 
@@ -180,8 +188,11 @@ fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
 }
 
 fn report_json(rows: &[Row], skipped: &SkippedLines) -> Value {
-    let result = |Row { line, url, view, address, redirect, .. }: &Row| {
-        result_json(view, json!({ "line": line, "url": url, "address": address, "redirect": redirect }))
+    let result = |Row { line, url, view, address, redirect, warning, .. }: &Row| {
+        result_json(
+            view,
+            json!({ "line": line, "url": url, "address": address, "redirect": redirect, "warning": warning }),
+        )
     };
     json!({
         "passed": count(rows, CheckOutcome::Passed),

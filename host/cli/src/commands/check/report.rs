@@ -10,6 +10,7 @@ use kernel::checks::hop::{Hop, NotFollowed};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
 use kernel::policies::decide::Description;
+use net::cluster_time::system_time_ms;
 use probe::Exchange;
 use serde_json::{Value, json};
 
@@ -52,6 +53,10 @@ impl Report {
         CheckView::of(Seat(0), None, result, &self.description.reasons)
     }
 
+    fn warning(&self) -> Option<String> {
+        self.exchange.expiry.map(|expiry| expiry.text(system_time_ms()))
+    }
+
     pub fn json(&self) -> Value {
         let request = &self.hop.request;
         let reply = self.exchange.reply.as_ref().ok().map(|reply| {
@@ -79,6 +84,7 @@ impl Report {
             },
             "redirects": redirects.collect::<Vec<_>>(),
             "reply": reply,
+            "warning": self.warning(),
         });
         result_json(&self.view(), more)
     }
@@ -108,6 +114,7 @@ impl Report {
             rows.push(("reply", text));
         }
 
+        rows.extend(self.warning().map(|warning| ("warning", warning)));
         rows.extend([
             ("value", self.verdict.value.to_string()),
             ("check", format!("{name} {version}")),
@@ -218,6 +225,7 @@ mod tests {
                 duration_us: 1_200,
                 address: Some(([192, 0, 2, 1], 80).into()),
                 redirects: Vec::new(),
+                expiry: None,
             },
         }
     }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{Endpoint, Host, Service};
+use crate::checks::certificate::ExpiringCertificate;
 use crate::checks::damping::Damping;
 use crate::checks::failure::Failure;
 use crate::checks::pool::PoolPlace;
@@ -51,6 +52,9 @@ pub struct ServiceData {
     /// Its last check outside of the rounds, until they take over.
     #[n(14)]
     pub spot: Option<SpotCheck>,
+    /// `None` below feature level 13.
+    #[n(16)]
+    pub certificate: Option<ExpiringCertificate>,
     /// `None` from feature level 12 on.
     #[n(11)]
     pub(crate) backoff: Option<legacy::backoff::Backoff>,
@@ -141,6 +145,7 @@ impl Profile {
             data.place = None;
             if !is_same_service {
                 data.withdrawn = None;
+                data.certificate = None;
             }
             data.resolved = None;
             data.resolved_ipv6 = None;

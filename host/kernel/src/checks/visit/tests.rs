@@ -20,6 +20,7 @@ fn visit(words: &str) -> Visit {
         replies: word.bytes().map(reply).collect(),
         redirects: Vec::new(),
         duration_us: at.into(),
+        expiry: None,
     });
     Visit { attempts: attempts.collect(), lookup_us: 0, was_resolved: true }
 }

@@ -384,6 +384,8 @@ features! {
     RoundLengthGrace = 13,
     /// A slot saves several memories, a schema can [add to](crate::policies::layout) another, and a restore returns the reward policy's memory with the points.
     SharedMemory = 13,
+    /// Reports and the state have the [`certificate`](crate::checks::certificate) of a service that will soon expire.
+    CertificateWarnings = 13,
 }
 
 #[cfg(test)]

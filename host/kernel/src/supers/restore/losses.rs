@@ -346,6 +346,7 @@ impl Comparison<'_> {
             resolved: _,
             resolved_ipv6: _,
             spot: _,
+            certificate: _,
             backoff: _,
             has_passed: _,
             legacy_failure: _,

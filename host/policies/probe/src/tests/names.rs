@@ -37,7 +37,13 @@ async fn a_refused_address_or_port_gets_no_packet() {
                 let exchange = prober.exchange(transport, &endpoint, Some(&filter), SEED, &get(1), PATIENT).await;
                 assert_eq!(
                     exchange,
-                    Exchange { reply: Err(verdict), duration_us: 0, address: None, redirects: Vec::new() }
+                    Exchange {
+                        reply: Err(verdict),
+                        duration_us: 0,
+                        address: None,
+                        redirects: Vec::new(),
+                        expiry: None
+                    }
                 );
             }
         }

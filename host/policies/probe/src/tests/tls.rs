@@ -6,7 +6,7 @@ use rcgen::{
 };
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
-use rustls::pki_types::PrivatePkcs8KeyDer;
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ServerConfig, SupportedProtocolVersion};
@@ -15,16 +15,16 @@ use tokio_rustls::TlsAcceptor;
 
 use super::*;
 
-type Authority = CertifiedIssuer<'static, KeyPair>;
+pub(super) type Authority = CertifiedIssuer<'static, KeyPair>;
 
-fn authority(name: &str) -> Authority {
+pub(super) fn authority(name: &str) -> Authority {
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-fn trusting(authority: &Authority) -> Prober {
+pub(super) fn trusting(authority: &Authority) -> Prober {
     let certificate = authority.der().clone();
     let authorities = Authorities::new(move || {
         let mut found = CertificateResult::default();
@@ -34,7 +34,7 @@ fn trusting(authority: &Authority) -> Prober {
     Prober { authorities, ..Prober::new() }
 }
 
-fn valid_for(name: &str) -> CertificateParams {
+pub(super) fn valid_for(name: &str) -> CertificateParams {
     CertificateParams::new(vec![name.to_owned()]).unwrap()
 }
 
@@ -46,6 +46,14 @@ async fn serve_tls(
 ) -> Endpoint {
     let key = KeyPair::generate().unwrap();
     let chain = vec![certificate.signed_by(&key, issuer).unwrap().der().clone()];
+    serve_chain(chain, &key, version).await
+}
+
+pub(super) async fn serve_chain(
+    chain: Vec<CertificateDer<'static>>,
+    key: &KeyPair,
+    version: &'static SupportedProtocolVersion,
+) -> Endpoint {
     let signer = any_supported_type(&PrivatePkcs8KeyDer::from(key.serialize_der()).into()).unwrap();
 
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

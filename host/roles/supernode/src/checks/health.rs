@@ -60,6 +60,7 @@ pub struct CheckHealth {
     /// Members by merged outcome in the last round, in the order of [`OUTCOMES`].
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
+    expiring_certificates: Option<usize>,
     pub alerts: Vec<Alert>,
     /// Whether there is something to check, but the last round has no results.
     lacks_results: bool,
@@ -75,6 +76,7 @@ pub struct CheckWatch {
     spot_checked: Option<LogIndex>,
     members: Option<[usize; 3]>,
     pool_members: Option<usize>,
+    expiring_certificates: Option<usize>,
     problems: Vec<(Alert, u32)>,
     /// The problems of the last round that the alerts about other problems replace.
     hidden: Vec<Alert>,
@@ -111,7 +113,15 @@ impl CheckWatch {
         let expects_results = mode != CheckMode::Off && has_component && !state.queue.is_empty();
         let lacks_results = expects_results && latest.is_none_or(|checked| checked.checks.seats.is_empty());
         let unknown = latest.filter(|_| expects_results).map_or_else(Vec::new, |checked| self.unknown(state, checked));
-        CheckHealth { mode, members: self.members, pool_members: self.pool_members, alerts, lacks_results, unknown }
+        CheckHealth {
+            mode,
+            members: self.members,
+            pool_members: self.pool_members,
+            expiring_certificates: self.expiring_certificates,
+            alerts,
+            lacks_results,
+            unknown,
+        }
     }
 
     fn unknown(&self, state: &State, checked: &CheckedRound) -> Vec<(AlertCode, String)> {
@@ -177,6 +187,8 @@ impl CheckWatch {
         self.round = checked.round;
         self.spot_checked = state.meta.spot_checked;
         self.members = Some(members);
+        let expiring = state.queued().filter_map(|(node, member)| state.certificate_expiry(node, member));
+        self.expiring_certificates = Some(expiring.count());
         self.pool_members = Some(pool_members);
     }
 }
@@ -447,6 +459,8 @@ impl CheckHealth {
         }
 
         series.add_gauge("pool_members", "Members in the pool after the last round", self.pool_members);
+        let help = "Members in the queue that are warned about a certificate of their service";
+        series.add_gauge("check_certificates_expiring", help, self.expiring_certificates);
         if let Some(members) = self.members {
             let members = gauges("outcome", OUTCOMES.map(CheckOutcome::name).into_iter().zip(members));
             series.add("check_members", "Members by the merged outcome of their checks in the last round", members);

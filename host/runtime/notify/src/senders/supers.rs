@@ -1,11 +1,12 @@
 //! The notifications about members. They follow from the replicated state and its events, so all supers compute the same.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
 use api::text::format_utc;
 use api::view::{Cause, GroupTallies, MoveView, OwnerEvent, name_of, successor};
+use kernel::checks::certificate::Expiry;
 use kernel::members::Member;
 use kernel::round::Presence;
 use kernel::{NodeId, RoundId, Standing, State};
@@ -25,6 +26,9 @@ pub struct ReportedMembers {
     outages: ReportedOutages,
     /// The members with an early warning that has not ended.
     warnings: BTreeSet<Key>,
+    /// The members with a warning about a certificate.
+    #[serde(default)]
+    certificates: BTreeSet<Key>,
     /// Whether the file may be out of date. Comparing it in each round would be slow during a large outage.
     #[serde(skip)]
     pub is_unsaved: bool,
@@ -48,6 +52,7 @@ impl ReportedMembers {
 
         let mut all = self.follow_keys(state);
         all.extend(self.end_warnings(state));
+        all.extend(self.follow_certificates(state));
 
         let mut readings = Vec::new();
         for (node, member) in state.members.iter() {
@@ -117,18 +122,21 @@ impl ReportedMembers {
 
     /// Handles the keys that are no members any more, because they were replaced or forgotten.
     fn follow_keys(&mut self, state: &State) -> Vec<Notification> {
-        let known = self.outages.nodes().chain(self.warnings.iter().map(|key| key.0));
+        let known = self.outages.nodes().chain(self.warnings.union(&self.certificates).map(|key| key.0));
         let missing: BTreeSet<NodeId> = known.filter(|node| !state.members.contains_key(node)).collect();
 
         let mut all = Vec::new();
         for node in missing {
             if let Some(new) = successor(&node, state) {
                 self.outages.replace_key(node, new);
-                if self.warnings.remove(&Key(node)) {
-                    self.warnings.insert(Key(new));
+                for warned in [&mut self.warnings, &mut self.certificates] {
+                    if warned.remove(&Key(node)) {
+                        warned.insert(Key(new));
+                    }
                 }
             } else if let Some(gone) = self.outages.forget(node, state.meta.settled_ms) {
                 self.warnings.remove(&Key(node));
+                self.certificates.remove(&Key(node));
                 all.push(gone);
             }
         }
@@ -147,9 +155,39 @@ impl ReportedMembers {
         let mut all = Vec::new();
         for node in ended {
             self.warnings.remove(&Key(node));
+            self.is_unsaved = true;
+            if self.certificates.contains(&Key(node)) {
+                continue;
+            }
+
             let name = name_of(state, &node);
             let subject = Subject { node, name: name.as_deref(), time_ms: state.meta.settled_ms };
             all.extend(self.annotated(subject.cleared(), &node, state));
+        }
+        all
+    }
+
+    /// Reports the warnings about certificates that began or ended. The all-clear waits for the end of an early warning.
+    fn follow_certificates(&mut self, state: &State) -> Vec<Notification> {
+        let expiring = state
+            .members
+            .iter()
+            .filter_map(|(node, member)| Some((Key(*node), state.certificate_expiry(node, member)?)));
+        let expiring: BTreeMap<Key, Expiry> = expiring.collect();
+        let before = std::mem::replace(&mut self.certificates, expiring.keys().copied().collect());
+        let changed: Vec<Key> = before.symmetric_difference(&self.certificates).copied().collect();
+        self.is_unsaved |= !changed.is_empty();
+
+        let mut all = Vec::new();
+        for key in changed {
+            let name = name_of(state, &key.0);
+            let subject = Subject { node: key.0, name: name.as_deref(), time_ms: state.meta.settled_ms };
+            let notification = match expiring.get(&key) {
+                Some(expiry) => subject.warning(&expiry.text(subject.time_ms), None),
+                None if self.warnings.contains(&key) => continue,
+                None => Notification { clears_certificate: true, ..subject.cleared() },
+            };
+            all.extend(self.annotated(notification, &key.0, state));
         }
         all
     }

@@ -60,6 +60,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
     let policies = PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap());
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerContext {
+        node: key.id(),
         group: group.clone(),
         policies: policies.clone(),
         streams: streams.clone(),

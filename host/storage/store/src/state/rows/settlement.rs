@@ -207,7 +207,7 @@ impl<'a> Fields<'a> {
     }
 
     fn add_checks(&mut self, seat: u8, checks: &'a mut CheckColumns) {
-        let CheckColumns { outcomes, reasons, values, durations, addresses: _, ipv6: _ } = checks;
+        let CheckColumns { outcomes, reasons, values, durations, addresses: _, ipv6: _, certificates: _ } = checks;
         self.add_others([outcomes, reasons]);
         self.add(Kind::CheckValue, seat, values);
         self.add(Kind::CheckDuration, seat, durations);

@@ -21,6 +21,7 @@ fn settlement(members: usize, changes: usize) -> Settle {
     let current = |column: &[u16]| positions.iter().map(|at| at.map_or(0, |at| column[at])).collect::<Vec<_>>();
     let checks = |durations: Vec<u16>| CheckColumns {
         ipv6: None,
+        certificates: None,
         outcomes: durations.iter().map(|code| u8::from(*code != 0)).collect(),
         reasons: vec![0; members],
         values: vec![-1; members],
