@@ -712,6 +712,21 @@ groups:
         annotations:
           summary: "The pool lists services that have not passed a recent check. They all fail, as when their origin stops, or nobody has checked them."
           description: "`pingward pool` shows since when and why, and marks the old entries."
+      - alert: PingwardServiceCertificatesExpiring
+        expr: |-
+          max by (cluster) ((pingward_check_certificates_expiring and on (cluster, instance) pingward_leading == 1)) > 0
+          or on (cluster) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardServiceCertificatesExpiring", alertstate="firing"})
+            unless on (cluster) (pingward_leading == 1)
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The services of some nodes have a TLS certificate that expires soon, or has expired."
+          description: "The hooks of the supers have named each node, and `pingward explain` shows the date. Ask the owners to renew (in the manual: page \"checks\", section \"certificates that expire\")."
   - name: pingward-validators-and-statements
     rules:
       - alert: PingwardValidatorsMissing
