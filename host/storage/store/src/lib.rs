@@ -56,6 +56,7 @@ pub use state::rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
 pub use state::rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use state::rows::outage::OutageKey;
 pub use state::rows::presence::{PRESENCE_DAYS, PresenceDay};
+pub use state::rows::settlement::Measurements;
 pub use state::since::Since;
 pub use state::snapshot::Backup;
 pub use state::spool::{Spool, SpoolLocation, SpoolStream};

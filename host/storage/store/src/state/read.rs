@@ -17,6 +17,7 @@ use crate::page::{Direction, Page, Seek};
 use crate::state::account::{AccountLine, RewardQuery};
 use crate::state::rows::replaced_key::{self, Replacement};
 use crate::state::rows::round::{self, Selection};
+use crate::state::rows::settlement::Measurements;
 use crate::state::rows::{change, entry, line, moved, past_member};
 
 /// Maximum number of items of a page, even if the caller requests more.
@@ -100,6 +101,17 @@ impl Store {
         let columns = reader.open_table(COLUMNS)?;
         let selected = Selection::all_of(members).read(&rounds, &columns, round)?;
         Ok(selected.map(|selected| selected.record))
+    }
+
+    /// The numbers of the members in a round's queue, ascending; `None` if the round is not stored.
+    pub fn round_members(&self, round: RoundId) -> Result<Option<Vec<MemberNumber>>, StoreError> {
+        round::read_members(&self.reader()?, round)
+    }
+
+    /// The measurements of the member at a position of the settlement with this log index; `None` if it is not stored.
+    /// In a large network, this is much cheaper than [`Store::settlement`].
+    pub fn measurements(&self, index: LogIndex, position: usize) -> Result<Option<Measurements>, StoreError> {
+        entry::read_measurements(&self.reader()?, index, position)
     }
 
     /// The oldest round that is stored.

@@ -124,6 +124,7 @@ fn rounds_are_read_in_pages_and_one_by_one() {
 
     for (record, command) in model.rounds.iter().zip(&model.settlements) {
         assert_eq!(store.round(record.round).unwrap().as_ref(), Some(record));
+        assert_eq!(store.round_members(record.round).unwrap().as_ref(), Some(&record.members));
         for (at, number) in record.members.iter().enumerate() {
             let part = store.round_of_members(record.round, &[*number]).unwrap().unwrap();
             assert_eq!((part.members.as_slice(), part.points.first()), ([*number].as_slice(), record.points.get(at)));

@@ -8,6 +8,7 @@
 //! Invariant: any columns are restored exactly. Unusual values cost only space.
 
 mod lazy;
+mod member;
 mod numbers;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ mod tests;
 use std::fmt::Display;
 
 pub(crate) use lazy::{LazyColumn, LazyReader};
+pub(crate) use member::MemberReader;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use numbers::Numbers;

@@ -22,6 +22,7 @@ use crate::error::StoreError;
 use crate::state::commit::AppliedCommand;
 use crate::state::history::Quota;
 use crate::state::rows::pack::{self, Packer};
+use crate::state::rows::settlement::Measurements;
 use crate::state::rows::{dictionary, pieces, settlement};
 
 const TABLE: &str = "entries";
@@ -157,6 +158,27 @@ pub(crate) fn write_all(
 pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<Command>, StoreError> {
     let table = reader.open_table(ENTRIES)?;
     table.get(index.0)?.map(|row| unpack(index.0, &whole_row(reader, row.value())?)).transpose()
+}
+
+/// The measurements of the member at a position of a settlement's queue; `None` if the settlement is not stored.
+pub(crate) fn read_measurements(
+    reader: &ReadTransaction,
+    index: LogIndex,
+    at: usize,
+) -> Result<Option<Measurements>, StoreError> {
+    let table = reader.open_table(ENTRIES)?;
+    let Some(row) = table.get(index.0)? else { return Ok(None) };
+    unpack_measurements(index.0, &whole_row(reader, row.value())?, at)
+}
+
+fn unpack_measurements(key: u64, row: &[u8], at: usize) -> Result<Option<Measurements>, StoreError> {
+    if let Some(measurements) = settlement::unpack_measurements(key, row, at)? {
+        return Ok(Some(measurements));
+    }
+
+    // Below feature level 5, a row can only be decoded as a whole.
+    let Command::Settle(settle) = unpack(key, row)? else { return Ok(None) };
+    Ok(Some(Measurements::of(&settle.report, at)))
 }
 
 /// Whether an entry is still stored.

@@ -44,7 +44,7 @@ pub(crate) mod presence;
 pub(crate) mod replaced_key;
 pub(crate) mod restore;
 pub(crate) mod round;
-mod settlement;
+pub(crate) mod settlement;
 pub(crate) mod subtotal;
 pub(crate) mod sums;
 

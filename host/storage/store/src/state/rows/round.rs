@@ -15,7 +15,7 @@ use crate::disk::encoding::{decode, encode};
 use crate::disk::file_format::HistoryBytes;
 use crate::disk::tables::{COLUMNS, ROUNDS};
 use crate::error::StoreError;
-use crate::state::rows::columnar::{self, Column};
+use crate::state::rows::columnar::{self, Column, LazyReader};
 use crate::state::rows::pack::Packer;
 
 const TABLE: &str = "rounds";
@@ -76,14 +76,17 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
     }
 }
 
-fn restore_columns(record: &mut RoundRecord, columns: Columns) {
+fn members_of(steps: impl IntoIterator<Item = u32>) -> Vec<MemberNumber> {
     let mut number = 0_u32;
     let member = |step: u32| {
         number = number.wrapping_add(step);
         MemberNumber(number)
     };
+    steps.into_iter().map(member).collect()
+}
 
-    record.members = columns.steps.into_iter().map(member).collect();
+fn restore_columns(record: &mut RoundRecord, columns: Columns) {
+    record.members = members_of(columns.steps);
     record.presence = columns.presence;
     record.points = columns.points;
     record.reasons = columns.reasons;
@@ -133,6 +136,19 @@ fn decode_columns(key: u64, row: &[u8]) -> Result<Columns, StoreError> {
 pub(crate) fn read(reader: &ReadTransaction, round: RoundId) -> Result<Option<RoundRecord>, StoreError> {
     let rounds = reader.open_table(ROUNDS)?;
     read_from(&rounds, &reader.open_table(COLUMNS)?, round)
+}
+
+/// Only [`RoundRecord::members`]; `None` if the round is not stored.
+pub(crate) fn read_members(reader: &ReadTransaction, round: RoundId) -> Result<Option<Vec<MemberNumber>>, StoreError> {
+    let table = reader.open_table(COLUMNS)?;
+    let Some(row) = table.get(round.0)? else { return Ok(None) };
+
+    if let Some(mut columns) = LazyReader::open(TABLE, round.0, row.value())?
+        && let Some(steps) = columns.next_column()?
+    {
+        return Ok(Some(members_of(steps.values().map(|step| step as u32))));
+    }
+    Ok(Some(members_of(decode_columns(round.0, row.value())?.steps)))
 }
 
 /// The log index at which the oldest round was settled.

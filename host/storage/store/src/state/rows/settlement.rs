@@ -10,15 +10,32 @@ mod tests;
 use kernel::base::cbor::Codec as _;
 use kernel::base::limits::SEATS;
 use kernel::checks::report::CheckColumns;
-use kernel::round::{Bits, Indexed, PartialReport};
+use kernel::checks::result::CheckResult;
+use kernel::round::{Bits, Indexed, PartialReport, Report};
 use kernel::{Answer, Settle};
 use minicbor::{Decode, Encode};
 
 use crate::error::StoreError;
-use crate::state::rows::columnar::{Column, Reader, Writer};
+use crate::state::rows::columnar::{Column, MemberReader, Reader, Writer};
 use crate::state::rows::pack::Packer;
 
 const TABLE: &str = "entries";
+
+/// What the supers measured for one member in one round, as policies read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Measurements {
+    /// The lowest round trip of a ping, µs; `None` if no super got an answer.
+    pub rtt_us: Option<u32>,
+    /// The merged result of its checks; `None` if it was not checked.
+    pub check: Option<CheckResult>,
+}
+
+impl Measurements {
+    pub(super) fn of(report: &Report, at: usize) -> Self {
+        let check = report.checks.as_ref().and_then(|checks| checks.result(at));
+        Self { rtt_us: Some(report.rtt_us(at)).filter(|us| *us > 0), check }
+    }
+}
 
 /// A settlement whose partial reports are decoded.
 #[derive(Encode, Decode)]
@@ -100,6 +117,24 @@ pub(super) fn unpack(key: u64, row: &[u8]) -> Result<Option<Settle>, StoreError>
         }
     }
     Ok(Some(opened.settle))
+}
+
+/// Reads only the member at a position of the current queue. `None` if the row is not a result of [`pack`].
+pub(super) fn unpack_measurements(key: u64, row: &[u8], at: usize) -> Result<Option<Measurements>, StoreError> {
+    let Some((mut opened, mut reader)) = Reader::open::<Opened>(TABLE, key, row)? else { return Ok(None) };
+    let _base = reader.next_column()?;
+    let current = reader.next_column()?.unwrap_or_default();
+    let member = current.iter().enumerate().filter(|(_, is_in)| **is_in == 1).nth(at);
+    let (member, _) = member.ok_or_else(|| StoreError::damaged(TABLE, key, "its queue is too short"))?;
+
+    // This makes a report whose queue has only that member.
+    let mut reader = MemberReader::new(reader, member)?;
+    for Field { column, .. } in opened.fields() {
+        if let Some(value) = reader.next_value()? {
+            column.restore_values(vec![value]);
+        }
+    }
+    Ok(Some(Measurements::of(&opened.settle.report, 0)))
 }
 
 /// Inserts zeros for the members that are not in a queue.

@@ -31,6 +31,18 @@ impl Numbers {
         Self { min, shift, planes: planes.collect() }
     }
 
+    /// One number; `None` if the list is invalid or shorter.
+    pub(super) fn get(&self, at: usize) -> Option<i64> {
+        let mut number = self.min;
+        let mut lowest_bit = self.shift;
+        for plane in &self.planes {
+            let byte = *pack::unpack(super::TABLE, "", plane).ok()?.get(at)?;
+            number = number.wrapping_add(1_i64.checked_shl(lowest_bit)?.wrapping_mul(byte.into()));
+            lowest_bit += 8;
+        }
+        (!self.planes.is_empty()).then_some(number)
+    }
+
     /// `None` unless this is a valid list of `len` numbers.
     pub(super) fn unpack(&self, len: usize) -> Option<Vec<i64>> {
         let mut numbers = Vec::new();

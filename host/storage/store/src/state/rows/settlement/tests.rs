@@ -77,6 +77,24 @@ fn round_trips_are_stored_once_even_if_the_queue_has_changed() {
 }
 
 #[test]
+fn one_member_has_the_measurements_of_the_whole_report() {
+    for (members, changes) in [(1, 0), (6, 1), (300, 0), (300, 30)] {
+        let mut settle = settlement(members, changes);
+        let draw = &mut Draw::new(5);
+        for (_, checks) in &mut settle.report.checks.as_mut().unwrap().seats {
+            checks.values.fill_with(|| draw.below(20) as i64 - 10);
+            checks.durations.fill_with(|| draw.below(3) as u16 * draw.below(9_000) as u16);
+        }
+
+        let row = pack(&mut Packer::new(), &settle).unwrap();
+        for at in 0..members {
+            assert_eq!(unpack_measurements(0, &row, at).unwrap(), Some(Measurements::of(&settle.report, at)), "{at}");
+        }
+        assert!(unpack_measurements(0, &row, members).is_err());
+    }
+}
+
+#[test]
 fn payloads_that_are_invalid_or_encoded_differently_keep_their_bytes() {
     let mut settle = settlement(20, 2);
     settle.partials[0].payload.push(0);
@@ -112,5 +130,8 @@ fn fuzz_settlements_round_trip() {
 
 #[test]
 fn fuzz_rows_of_settlements() {
-    fuzz::check([pack(&mut Packer::new(), &settlement(12, 3)).unwrap()], |row| unpack(0, row).is_ok());
+    fuzz::check([pack(&mut Packer::new(), &settlement(12, 3)).unwrap()], |row| {
+        let has_member = unpack_measurements(0, row, 5).is_ok();
+        unpack(0, row).is_ok() && has_member
+    });
 }
