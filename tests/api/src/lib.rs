@@ -47,6 +47,7 @@ mod pool;
 mod problems;
 mod reach;
 mod reads;
+mod response_times;
 mod rig;
 mod rights;
 mod rules;

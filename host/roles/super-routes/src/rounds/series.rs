@@ -11,6 +11,7 @@ use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
 use store::{Seek, Store, StoreError};
+use supernode::round_keys::PositionFinder;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
@@ -193,9 +194,15 @@ pub struct NodeRound {
     pub failed_check: bool,
     /// Points that it gained or lost; null if there was no decision.
     pub points: Option<i64>,
+    /// The lowest round-trip time of a ping at any super, µs; null if no ping was answered, and for a listed member.
+    pub rtt_us: Option<u32>,
+    /// The supers' merged result of its check, enforced or not: `passed`, `failed` or `unknown`; null if it was not checked.
+    pub check_outcome: Option<&'static str>,
+    /// Duration of that check, µs, also if it failed; null if none was measured.
+    pub check_duration_us: Option<u32>,
 }
 
-/// Lists a member's presence and points in each round.
+/// Lists a member's presence, points and response times in each round.
 ///
 /// Without a position, this is the newest page. A page has at most 100 rounds, also with a higher `limit`.
 #[utoipa::path(get, path = "/v1/nodes/{node}/rounds", tag = "read",
@@ -216,14 +223,21 @@ pub async fn node_rounds(
     });
     let number = number.await?.body?;
 
+    let group = app.part.group.clone();
     let read_store = move |store: &Store| {
         let page = store.rounds(seek, limit)?;
+        let mut positions = PositionFinder::new(number);
         let mut rounds = Vec::new();
         for head in &page.items {
             // History may have deleted the round meanwhile.
             let Some(record) = store.round_of_members(head.round, &[number])? else { continue };
             let at = record.members.binary_search(&number).ok();
             let facts = record.facts_of(number);
+
+            let position = if at.is_some() { positions.find(&group, store, &record)? } else { None };
+            let measured = position.map(|position| store.measurements(record.index, position)).transpose()?.flatten();
+            let check = measured.and_then(|measured| measured.check);
+
             rounds.push(NodeRound {
                 round: record.round.0,
                 time_ms: record.now_ms,
@@ -234,6 +248,9 @@ pub async fn node_rounds(
                 presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
                 failed_check: record.has_failed_check(number),
                 points: at.and_then(|at| record.points.get(at).copied()),
+                rtt_us: measured.and_then(|measured| measured.rtt_us),
+                check_outcome: check.map(|check| check.verdict.outcome.name()),
+                check_duration_us: check.map(|check| check.duration_us).filter(|us| *us > 0),
             });
         }
         Ok((rounds, page, store.rounds_since()?))
