@@ -95,6 +95,7 @@ pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut
         tab.see(".strip [data-is=down]", "");
     };
     reason_and_round_are_shown(tab);
+    tab.see(".chart[aria-label*='Ping: '][aria-label*='Check: '][aria-label*='Down in '] canvas", "");
     tab.see(".facts", "In the poolno");
     tab.wait_for(
         "/^follower-3 failed its check(?!.*(miss|next answer))/.test(document.querySelector('.notice').textContent)",

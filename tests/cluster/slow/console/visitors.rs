@@ -27,6 +27,7 @@ fn console_shows_a_list_to_visitors() {
     the_first_page_is_plain(&mut tab, &site.api);
     a_band_covers_only_the_rounds_of_its_standing(&mut tab);
     a_nodes_page_is_short(&mut tab);
+    response_times_are_described(&mut tab);
     nodes_are_filtered(&mut tab, &site.api);
     a_short_label_is_not_cut(&mut tab, &site.api);
     a_good_node_is_found_on_a_phone(&mut tab, &site.api);
@@ -122,13 +123,47 @@ fn a_nodes_page_is_short(tab: &mut Tab) {
     tab.see(".outages", "so far");
     tab.wait_for("!/points|earn/i.test(document.querySelector('main').innerText)");
     tab.see(".page-head + .card .strip [data-is=down]", "");
-    tab.wait_for("document.documentElement.scrollHeight <= 2 * innerHeight");
+    tab.see(".chart[role=img][aria-label*='Check: '][aria-label*='Down in ']:not([aria-label*=Ping]) canvas", "");
+    tab.wait_for("document.documentElement.scrollWidth <= innerWidth");
+    let plot = "document.querySelector('.card:has(.chart)').offsetHeight";
+    tab.wait_for(&format!("{plot} < innerHeight / 2"));
+    tab.wait_for(&format!("document.documentElement.scrollHeight - {plot} <= 2 * innerHeight"));
     tab.call("Emulation.clearDeviceMetricsOverride", &json!({}));
 
     tab.wait_for("[...document.querySelectorAll('.fold')].every(fold => (fold.open = true))");
     tab.see("#explanation", "bonn");
     tab.see(".facts", "Id in its list");
     tab.wait_for(r"!/connect|\bping(s|ed)?\b|offline|start the node/i.test(document.querySelector('main').innerText)");
+}
+
+fn response_times_are_described(tab: &mut Tab) {
+    let mut describe = |rounds: &str| {
+        let script = format!(
+            "Promise.all([import('./console/vendor/preact.js'), import('./console/parts/response-times.js')])
+            .then(([{{ html, render }}, {{ ResponseTimes }}]) => {{
+                const [box, rounds] = [document.createElement('div'), {rounds}];
+                render(html`<${{ResponseTimes}} rounds=${{rounds.map(round => ({{ time_ms: 0, ...round }}))}} />`, box);
+                const text = box.querySelector('[role=img]')?.ariaLabel ?? box.textContent;
+                render(null, box);
+                return text.replace(/, last at [^.]*/g, '');
+            }})"
+        );
+        tab.0.evaluate(&script).unwrap()
+    };
+
+    assert_eq!(describe("[]"), "");
+    assert_eq!(describe("[{ state: 'up' }]"), "", "an older super sends no times");
+    assert_eq!(describe("[{ state: 'down', rtt_us: null }]"), "Response timesNo time was measured in these rounds.");
+    assert_eq!(
+        describe("[{ state: 'up', rtt_us: 1500 }]"),
+        "Response times in the latest round. Ping: 1.5 ms in one round, latest 1.5 ms. No failure."
+    );
+    let rounds = "[{ rtt_us: 2000 }, { rtt_us: 900000 }, { rtt_us: 3000, check_outcome: 'failed' }, { state: 'down' }]";
+    assert_eq!(
+        describe(rounds),
+        "Response times in the latest 4 rounds. Ping: 2.0 ms to 900.0 ms, median 3.0 ms, no time in the latest round. \
+         Down in 1 round. Failed check in 1 round."
+    );
 }
 
 fn nodes_are_filtered(tab: &mut Tab, api: &str) {

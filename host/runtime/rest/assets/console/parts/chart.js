@@ -18,7 +18,7 @@ const MAX_BAR_PIXELS = 64;
 const MIN_ROUND_BARS = 30;
 /** With rounds of 10 s, a plot covers 20 minutes, 1 hour, 6 hours or a day. */
 const PERIOD_ROUNDS = [120, 360, 2_160, 8_640];
-const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
+export const WHOLE_STEPS = Array.from({ length: 16 }, (_, power) => [1, 2, 5].map((digit) => digit * 10 ** power)).flat();
 
 /** A canvas cannot read CSS variables, so an element resolves them. */
 function resolveColor(element, color) {
@@ -66,6 +66,13 @@ const ROUNDS = {
 const ROUND_BARS = { ...ROUNDS, ...bars(MIN_ROUND_BARS), tick: (at, rows) => (rows[at] ? clock(rows[at].time_ms) : "") };
 const PERIODS = { ...bars(1), label: "Period", describe: (row) => row.period, tick: (at, rows) => rows[at]?.period ?? "" };
 
+/** The usual y axis, for amounts. `format` writes a value in the legend. */
+const AMOUNTS = {
+  format: number,
+  scale: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] },
+  axis: { incrs: WHOLE_STEPS, values: (_, ticks) => ticks.map(compact) },
+};
+
 /** Whether the cluster settled no rounds for a while after a row. A line across that time would invent values. */
 function isBeforePause(rows, at) {
   const step = (from) => rows[from + 1]?.time_ms - rows[from]?.time_ms || 0;
@@ -108,6 +115,7 @@ function drawMarks(plot, marks, color) {
 }
 
 function createPlot(element, kind, lines, height, rows, marks) {
+  const y = kind.y ?? AMOUNTS;
   const color = (name) => () => resolveColor(element, `var(--${name})`);
   const axis = { stroke: color("muted"), font: "12px system-ui", ticks: { show: false } };
   // Without a cursor, the legend shows the latest row.
@@ -138,7 +146,7 @@ function createPlot(element, kind, lines, height, rows, marks) {
         fill: (_, series) => (kind.hasBars ? fillOf(lines[series - 1]) : null),
       },
     },
-    scales: { x: { ...kind.scale }, y: { range: (_, min, max) => [Math.min(0, min), Math.max(1, max * 1.1)] } },
+    scales: { x: { ...kind.scale }, y: { ...y.scale } },
     axes: [
       {
         ...axis,
@@ -148,24 +156,20 @@ function createPlot(element, kind, lines, height, rows, marks) {
         values: (_, ticks) => ticks.map((x) => kind.tick(x, rows.current)),
         ...kind.axis,
       },
-      {
-        ...axis,
-        size: 48,
-        incrs: WHOLE_STEPS,
-        grid: { stroke: color("line"), width: 1 },
-        values: (_, ticks) => ticks.map(compact),
-      },
+      { ...axis, size: 48, grid: { stroke: color("line"), width: 1 }, ...y.axis },
     ],
     series: [
       { label: kind.label, value: legend(kind.describe) },
       ...lines.map((line, at) => ({
         label: line.label,
         points: { show: false },
-        value: legend((row) => number(line.value(row))),
+        value: legend((row) => y.format(line.value(row))),
         ...(kind.hasBars ? barStyle(line) : lineStyle(line, at)),
+        ...kind.series,
       })),
     ],
     hooks: {
+      drawAxes: [(plot) => kind.drawBehind?.(plot, rows.current, (name) => color(name)())],
       draw: [
         (plot) => shadeSuspect(plot, rows.current, resolveColor(element, "var(--shade)")),
         (plot) => drawMarks(plot, marks.current, resolveColor(element, "var(--text)")),
@@ -175,7 +179,11 @@ function createPlot(element, kind, lines, height, rows, marks) {
   return new uPlot(options, [], element);
 }
 
-function Plot({ kind, rows, lines, marks = [], height = 180 }) {
+/**
+ * `kind` describes the x axis. It may also have another `y` axis, further options for each of the `series`, and
+ * `drawBehind(plot, rows, color)`. `summary` replaces the usual text for screen readers.
+ */
+export function Plot({ kind, rows, lines, marks = [], height = 180, summary }) {
   const [element, plot, latest, latestMarks] = [useRef(), useRef(), useRef(), useRef()];
   [latest.current, latestMarks.current] = [rows, marks];
   useEffect(() => {
@@ -202,7 +210,7 @@ function Plot({ kind, rows, lines, marks = [], height = 180 }) {
     const values = rows.map(value);
     return `${label}: ${number(Math.min(...values))} to ${number(Math.max(...values))}, latest ${number(values.at(-1))}.`;
   };
-  return html`<div class="chart ${kind.hasBars ? "stacked" : ""}" ref=${element} role="img" aria-label=${lines.map(describe).join(" ")}></div>`;
+  return html`<div class="chart ${kind.hasBars ? "stacked" : ""}" ref=${element} role="img" aria-label=${summary ?? lines.map(describe).join(" ")}></div>`;
 }
 
 /** `rows` have `round` and `time_ms`, and `lines` have `label`, `color` and `value(row)`. */

@@ -6,7 +6,7 @@ import { STATES, stateWord } from "../lib/states.js";
 import { empty, toneOf } from "./basics.js";
 
 /** A young node's strip begins with blank cells, so that its first rounds stay narrow. */
-const MIN_CELLS = 25;
+export const MIN_CELLS = 25;
 /** In the order in which a node passes through them. */
 const BANDS = ["warned", "suspended", "banned", "probation"];
 /** History has other names for two states. */

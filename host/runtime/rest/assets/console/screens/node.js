@@ -19,6 +19,7 @@ import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { LatestRounds, useRounds } from "../parts/node-rounds.js";
 import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
+import { ResponseTimes } from "../parts/response-times.js";
 import { Table } from "../parts/table.js";
 
 /** The causes of advice on how to get paid. */
@@ -120,6 +121,7 @@ function Member({ node, round, status }) {
       ${(hasPoints || (now?.pays && hasAccount(node))) && html`<${Pay} node=${node} />`}
     </div>
     <${NodeDays} days=${days} />
+    <${ResponseTimes} rounds=${rounds.data} />
     <${LatestOutages} outages=${freshOutages} evidence=${({ round }, text) => explainButton(round, text)}
       all=${html`<a href="#/outages?node=${node.node}">All outages</a>`} />
     ${claims && html`<${Claims} ...${claims} />`}
