@@ -19,8 +19,9 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::files::{read_text, unify_line_ends};
 pub use commands::skipped_lines::SkippedLines;
+use kernel::base::text::trim_copied;
 use kernel::checks::service::{Endpoint, ServiceError};
-use kernel::members::list::rows::{InputRow, ListRow, Skip, has_unchecked_scheme, prepare};
+use kernel::members::list::rows::{InputRow, ListRow, Skip, has_unchecked_scheme, intended_place, prepare};
 
 pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
@@ -93,7 +94,8 @@ pub struct ListFile {
     /// The line at which each row begins, from 1.
     lines: Vec<usize>,
     pub skipped: SkippedLines,
-    /// The possible ids of the rows that cannot be read. A sync must not drop their members.
+    /// The possible ids of the rows that cannot be read, and the places of their URLs, which a super takes in place of
+    /// ids. A sync must not drop their members.
     pub unreadable_ids: Vec<String>,
     /// The keys of the labels that the rows can have.
     pub label_keys: Vec<String>,
@@ -121,27 +123,26 @@ impl ListFile {
                 continue;
             }
 
-            let url = match record.url.as_deref().map_err(|reason| *reason).and_then(without_variables) {
+            let id = layout.id(&record);
+            let url = match usable_url(&record, id.as_deref(), is_active) {
                 Ok(url) => url,
                 Err(reason) => {
                     reason.skip(record.line, &mut list.skipped);
-                    list.unreadable_ids.extend(layout.possible_ids(&record));
+                    if !reason.is_intended() {
+                        list.keep_members(&layout, &record);
+                    }
                     continue;
                 }
             };
 
-            let row = InputRow { url: url.into(), id: layout.id(&record), labels: layout.labels(&record) };
-            if is_active.is_none() && !has_unchecked_scheme(url) {
-                Reason::UnknownSwitch.skip(record.line, &mut list.skipped);
-                list.unreadable_ids.extend(row.intended_id());
-                continue;
+            let url_error = Endpoint::parse_url(url, "").err().filter(|_| !has_unchecked_scheme(url));
+            if url_error.is_some() {
+                list.keep_members(&layout, &record);
             }
-
             // Supers of earlier releases take any unknown scheme for one that is left out on purpose.
-            if Endpoint::parse_url(url, "") == Err(ServiceError::Scheme) && !has_unchecked_scheme(url) {
+            if url_error == Some(ServiceError::Scheme) {
                 let typo = Skip::Url(ServiceError::Scheme);
                 list.skipped.add(typo.code(), &typo.to_string(), record.line);
-                list.unreadable_ids.extend(row.intended_id());
                 continue;
             }
 
@@ -149,7 +150,7 @@ impl ListFile {
                 first_cut.get_or_insert(record.line);
             }
             list.lines.push(record.line);
-            list.rows.push(row);
+            list.rows.push(InputRow { url: url.into(), id, labels: layout.labels(&record) });
         }
 
         if let Some(line) = first_cut {
@@ -158,6 +159,13 @@ impl ListFile {
             ));
         }
         Ok(list)
+    }
+
+    /// An unreadable row keeps each member whose id or URL it contains.
+    fn keep_members(&mut self, layout: &columns::Layout, record: &Record) {
+        let words = record.text.split(lines::ends_url);
+        let places = words.filter_map(|word| intended_place(without_variables(trim_copied(word)).ok()?));
+        self.unreadable_ids.extend(layout.possible_ids(record).into_iter().chain(places));
     }
 
     /// The first value that a row has for a label.
@@ -205,6 +213,8 @@ struct Records {
 #[derive(Debug)]
 struct Record {
     line: usize,
+    /// All that the row contains, in whichever column.
+    text: String,
     url: Result<String, Reason>,
     /// The cells that have a value, each with its index in [`Records::columns`].
     cells: Vec<(usize, String)>,
@@ -243,6 +253,20 @@ fn read_any_form(text: &str, options: &ReadingOptions) -> Result<Records, Failur
     match table::read(text, options)? {
         Some(records) => Ok(records),
         None => lines::read(text, options),
+    }
+}
+
+/// The URL of a row that is not switched off, unless the reader finds a mistake in the row.
+fn usable_url<'a>(record: &'a Record, id: Option<&str>, is_active: Option<bool>) -> Result<&'a str, Reason> {
+    let url = without_variables(record.url.as_deref().map_err(|reason| *reason)?)?;
+    if has_unchecked_scheme(url) {
+        Ok(url)
+    } else if is_active.is_none() {
+        Err(Reason::UnknownSwitch)
+    } else if id.is_some_and(lines::begins_with_formula_error) {
+        Err(Reason::FormulaError)
+    } else {
+        Ok(url)
     }
 }
 

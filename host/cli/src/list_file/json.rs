@@ -145,7 +145,7 @@ fn records(rows: &[(usize, Value)], options: &ReadingOptions) -> Result<Records,
             Some((records.columns.binary_search(name).ok()?, text))
         });
         let cells = cells.collect();
-        records.rows.push(Record { line: *line, url, cells, shifted_cells: Vec::new() });
+        records.rows.push(Record { line: *line, text: row.to_string(), url, cells, shifted_cells: Vec::new() });
     }
     Ok(records)
 }

@@ -25,7 +25,7 @@ impl<'a> Found<'a> {
         let (head, _) = text.split_once("://")?;
         let before = head.trim_end_matches(|c: char| c.is_ascii_alphanumeric() || c == '+');
         let rest = text.get(before.len()..).filter(|_| before.len() < head.len())?;
-        let end = rest.find(|c: char| c.is_whitespace() || ",;|\"'`<>)".contains(c)).unwrap_or(rest.len());
+        let end = rest.find(ends_url).unwrap_or(rest.len());
         let (url, after) = rest.split_at(end);
         Some(Self { before, url: trim_copied(url), after })
     }
@@ -40,6 +40,19 @@ impl<'a> Found<'a> {
         let before = self.before.split_once(['=', ':']).map_or(self.before, |(_, rest)| rest);
         before.contains(char::is_alphabetic) || self.after.contains(char::is_alphanumeric)
     }
+}
+
+pub fn ends_url(c: char) -> bool {
+    c.is_whitespace() || ",;|\"'`<>)".contains(c)
+}
+
+/// Whether the first cell is what a spreadsheet writes for a failed formula, such as `#N/A` or `#REF!`. That is no comment.
+pub fn begins_with_formula_error(line: &str) -> bool {
+    let cell = line.trim_start_matches([' ', '"']).split([',', ';', '\t', '|', '"']).next().unwrap_or_default();
+    let is_part = |c: char| c.is_uppercase() || "0/!?".contains(c);
+    cell.trim_end().strip_prefix('#').is_some_and(|name| {
+        name.starts_with(char::is_uppercase) && name.chars().all(is_part) && name.contains(['/', '!', '?'])
+    })
 }
 
 /// Whether a cell begins with a URL.
@@ -65,7 +78,7 @@ pub fn url_of_cell(cell: &str) -> Result<String, Reason> {
 /// A line without its comments, and whether all of it is a comment.
 fn uncomment(line: &str) -> (&str, bool) {
     let line = line.trim_start_matches(|c: char| c == '"' || c.is_whitespace());
-    let is_comment = ["#", "//", ";"].iter().any(|mark| line.starts_with(mark));
+    let is_comment = ["#", "//", ";"].iter().any(|mark| line.starts_with(mark)) && !begins_with_formula_error(line);
     let line = if is_comment { line.trim_start_matches(['#', '/', ';']) } else { line };
     let end = [" #", "\t#"].iter().filter_map(|mark| line.find(mark)).min();
     (end.and_then(|end| line.get(..end)).unwrap_or(line), is_comment)
@@ -83,7 +96,7 @@ fn is_like_address(word: &str) -> bool {
 }
 
 fn read_line(line: &str) -> Result<Found<'_>, Reason> {
-    let has_address = || line.split_whitespace().any(is_like_address);
+    let has_address = || begins_with_formula_error(line) || line.split_whitespace().any(is_like_address);
     let found = Found::first_in(line).ok_or_else(|| if has_address() { Reason::NoUrl } else { Reason::Heading })?;
     if found.field().is_some_and(|name| OTHER_FIELDS.iter().any(|known| known.eq_ignore_ascii_case(name.trim()))) {
         return Err(Reason::OtherField);
@@ -110,13 +123,15 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
             continue;
         }
 
+        let record =
+            |url| Record { line: number, text: line.into(), url, cells: Vec::new(), shifted_cells: Vec::new() };
         match read_line(line) {
             // A comment such as `# see https://example.org` is not a row that somebody has switched off.
             Ok(found) if is_comment && found.has_other_text() => {}
             Err(_) if is_comment => {}
             Err(reason) => {
                 unreadable.push(number);
-                reason.skip(number, &mut records.skipped);
+                records.rows.push(record(Err(reason)));
             }
             Ok(found) => {
                 with_urls += 1;
@@ -128,12 +143,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
                 if found.has_other_text() {
                     first_with_text.get_or_insert(number);
                 }
-                records.rows.push(Record {
-                    line: number,
-                    url: Ok(found.url.into()),
-                    cells: Vec::new(),
-                    shifted_cells: Vec::new(),
-                });
+                records.rows.push(record(Ok(found.url.into())));
             }
         }
     }

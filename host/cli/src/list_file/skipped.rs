@@ -34,6 +34,7 @@ pub(super) enum Reason {
     Commented,
     Inactive,
     UnknownSwitch,
+    FormulaError,
     Heading,
     NoUrl,
     SeveralUrls,
@@ -50,6 +51,10 @@ impl Reason {
         skipped.add(code, text, line);
     }
 
+    pub(super) fn is_intended(self) -> bool {
+        INTENDED_CODES.contains(&self.code_and_text().0)
+    }
+
     pub(super) fn is_in(self, skipped: &SkippedLines) -> bool {
         skipped.has(self.code_and_text().0)
     }
@@ -62,6 +67,7 @@ impl Reason {
                 "unknown_switch",
                 "the column `active` or `enabled` has an unknown value; write true or false, yes or no, or 1 or 0",
             ),
+            Self::FormulaError => ("bad_id", "the id is a spreadsheet's error, such as #N/A; correct its formula"),
             Self::Heading => ("heading", "the line has only words, and no address"),
             Self::NoUrl => ("no_url", "there is no URL with a scheme, such as https:// or ntp://"),
             Self::SeveralUrls => ("several_urls", "there are several URLs; give each a row of its own"),

@@ -6,7 +6,7 @@ use commands::failure::Failure;
 use commands::spreadsheet::{SEPARATORS, key, split};
 
 use super::columns::{no_url_column, repeated_column, url_rank};
-use super::lines::{is_url, url_of_cell};
+use super::lines::{begins_with_formula_error, is_url, url_of_cell};
 use super::skipped::Reason;
 use super::{ReadingOptions, Record, Records};
 
@@ -95,17 +95,20 @@ impl Header {
         let cell = cells.get(self.url_column).map_or("", String::as_str);
         let url = if has_too_many { Err(Reason::TooManyCells) } else { url_of_cell(cell) };
 
-        // If the last columns are empty, only the place of the URL reveals a separator without quotes.
-        let is_shifted =
-            has_too_many || url.is_err() && cells.iter().skip(self.url_column + 1).any(|cell| is_url(cell));
+        // If the last columns are empty, only the place of the URL reveals a missing separator, or one without quotes.
+        let has_url_elsewhere =
+            || cells.iter().enumerate().any(|(at, cell)| at != self.url_column && cell.contains("://"));
+        let is_shifted = has_too_many || url.is_err() && has_url_elsewhere();
         let shifted_cells =
             if is_shifted { cells.iter().filter(|cell| !cell.is_empty()).cloned().collect() } else { Vec::new() };
 
+        let text = cells.join(" ");
         if self.url_column < cells.len() {
             cells.remove(self.url_column);
         }
         Record {
             line,
+            text,
             url,
             cells: cells.into_iter().enumerate().filter(|(_, cell)| !cell.is_empty()).collect(),
             shifted_cells,
@@ -162,7 +165,7 @@ fn first_cells(line: &str, separator: char) -> Option<Vec<String>> {
 }
 
 fn is_comment(line: &str) -> bool {
-    line.trim_start_matches([' ', '"']).starts_with('#')
+    line.trim_start_matches([' ', '"']).starts_with('#') && !begins_with_formula_error(line)
 }
 
 fn has_urls(cells: &[String]) -> bool {

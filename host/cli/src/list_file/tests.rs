@@ -117,7 +117,7 @@ fn a_switch_that_is_neither_yes_nor_no_keeps_the_member_of_its_row() {
         let text = format!("id,url,enabled\na,http://a.example,{value}\n,http://b.example/x/,{value}\n");
         let list = parse(&text, &ReadingOptions::default(), &labels("none")).unwrap();
         assert!(list.rows.is_empty());
-        assert_eq!(list.unreadable_ids, ["a", "b.example/x"]);
+        assert_eq!(list.unreadable_ids, ["a", "a.example", "b.example/x"]);
     }
     assert_eq!(
         read("url,enabled\nhttp://a.example,1.0\nhttp://b.example,0.0"),
@@ -130,7 +130,7 @@ fn a_switch_that_is_neither_yes_nor_no_keeps_the_member_of_its_row() {
 fn a_row_above_the_header_keeps_its_member_and_a_comment_there_is_no_row() {
     let text = "# source,https://example.org\na,http://a.example\nid,url\nb,http://b.example\n";
     let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
-    assert_eq!(list.unreadable_ids, ["a"]);
+    assert_eq!(list.unreadable_ids, ["a", "a.example"]);
     assert_eq!(unusable_rows(&list.skipped).as_deref(), Some("1 row is unusable, in line 2"));
 }
 
@@ -152,12 +152,14 @@ fn only_mistakes_count_as_unreadable() {
         "b,http://b.example,heavy",
         "b,http://b.example,1,FALSCH",
         "b,http://b.example,1,yes,x",
-        "a,https://b.example",
+        "#REF!,https://b.example",
+        "\"#N/A\",#N/A",
     ];
     let bad_lines = [
         "https:/b.example",
         "b.example",
         "mirror:8080",
+        "#N/A",
         "192.0.2.1/debian",
         "[2001:db8::1]",
         "Sever = https://b.example",
@@ -173,6 +175,7 @@ fn only_mistakes_count_as_unreadable() {
         "b,htps://b,1,no",
         "a,http://a.example",
         "#b,http://b",
+        "#DE,http://b",
     ];
     let other_lines = [
         "Europe:",
@@ -193,7 +196,7 @@ fn a_mistyped_scheme_keeps_its_member_whatever_the_super_says_of_it() {
     let text = "id,url\na,htps://a.example\n,htps://b.example/x/\nc,rsync://c.example\n";
     assert_eq!(read(text), ["4 rsync://c.example c", "2 bad_url", "3 bad_url"]);
     let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
-    assert_eq!(list.unreadable_ids, ["a", "b.example/x"]);
+    assert_eq!(list.unreadable_ids, ["a", "a.example", "b.example/x"]);
 }
 
 #[test]
@@ -224,7 +227,7 @@ fn a_row_without_a_readable_url_keeps_its_id() {
     let ids = |text| parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
     let text =
         "id,url,active\na,http://a.example\nb,http:/b.example\nc\nd,http://d.example,0,x\ne,,no\n#f,http://f.example";
-    assert_eq!(ids(text), ["b", "c", "d", "http://d.example", "0", "x"]);
+    assert_eq!(ids(text), ["b", "c", "d", "http://d.example", "0", "x", "d.example"]);
 
     for shifted in [
         "name,id,url\nA,a,http://a.example\nB, Inc.,b,http://b.example",
@@ -235,6 +238,19 @@ fn a_row_without_a_readable_url_keeps_its_id() {
     }
 
     assert_eq!(ids(r#"[{"url": "http://a.example"}, {"id": "b", "url": "b.example"}]"#), ["b"]);
+}
+
+#[test]
+fn an_unreadable_row_keeps_each_url_that_it_contains() {
+    for text in [
+        "http://a.example\nSever = http://b.example/p/$repo",
+        "http://a.example\nhttp://c.example http://b.example/p",
+        "url,country\nhttp://a.example,DE\nhttp://b.example/p;DE",
+        r#"[{"url": "http://a.example"}, {"id": "x", "ulr": "http://b.example/p"}]"#,
+    ] {
+        let kept = parse(text, &ReadingOptions::default(), &labels("none")).unwrap().unreadable_ids;
+        assert!(kept.contains(&"b.example/p".into()) && !kept.contains(&"a.example".into()), "{text}: {kept:?}");
+    }
 }
 
 #[test]

@@ -41,14 +41,16 @@ impl InputRow {
         self.id.as_deref().map(str::trim).filter(|id| !id.is_empty()).map(Into::into)
     }
 
-    /// The id of the member that an invalid row stands for. The default id does not depend on the scheme, so it survives a
-    /// typo there.
-    pub fn intended_id(&self) -> Option<String> {
-        self.own_id().or_else(|| {
-            let (_, rest) = self.url.trim().split_once("://")?;
-            Some(Endpoint::parse_url(&format!("http://{rest}"), "").ok()?.place())
-        })
+    /// The id and the place of the members that an unusable row may stand for; see [`Prepared::kept`].
+    fn id_and_place(&self) -> impl Iterator<Item = String> {
+        self.own_id().into_iter().chain(intended_place(&self.url))
     }
+}
+
+/// The [place](Endpoint::place) of a URL. It does not depend on the scheme, so it survives a typo there.
+pub fn intended_place(url: &str) -> Option<String> {
+    let (_, rest) = url.trim().split_once("://")?;
+    Some(Endpoint::parse_url(&format!("http://{rest}"), "").ok()?.place())
 }
 
 /// A valid row.
@@ -116,7 +118,7 @@ impl fmt::Display for Skip {
             Self::Label(error) => error.fmt(f),
             Self::HasTlsTwin => f.write_str("the list has the same host and path over HTTPS, which is used instead"),
             Self::RepeatedUrl => f.write_str("an earlier row has the same host and path"),
-            Self::RepeatedId => f.write_str("another row has the same id"),
+            Self::RepeatedId => f.write_str("rows with different URLs have the same id"),
             Self::EndpointTaken => f.write_str("another node has the same host, port and path, and keeps them"),
             Self::ClaimedElsewhere => f.write_str("an owner has claimed this host and path under another id or list"),
             Self::MovesClaimed => {
@@ -136,8 +138,8 @@ pub struct Prepared {
     /// In the order of the input. No two have the same id, or the same place.
     pub rows: Vec<(usize, ListRow)>,
     pub skipped: Vec<(usize, Skip)>,
-    /// The ids of the rows with an invalid URL or label. Their members stay as they are, because a typo must not drop a server.
-    pub kept_ids: BTreeSet<String>,
+    /// The ids and places in the unusable rows. A member that has one is not dropped, because a typo must not drop a server.
+    pub kept: BTreeSet<String>,
 }
 
 impl ListRow {
@@ -177,7 +179,8 @@ impl ListRow {
     }
 }
 
-/// Reads the rows of a list. Of several with one place or id, the first one over TLS applies, or else the first one.
+/// Reads the rows of a list. Of several with one place, the first one over TLS applies, or else the first one. None applies
+/// of those that give one id to different places.
 pub fn prepare(input: &[InputRow]) -> Prepared {
     let mut valid = Vec::with_capacity(input.len());
     let mut prepared = Prepared::default();
@@ -187,29 +190,36 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
             (Ok(row), Ok(labels)) => valid.push((at, ListRow { labels, ..row })),
             (Ok(row), Err(error)) => {
                 prepared.skipped.push((at, Skip::Label(error)));
-                prepared.kept_ids.insert(row.id);
+                prepared.kept.extend([row.endpoint.place(), row.id]);
             }
             (Err(_), _) if has_unchecked_scheme(&row.url) => prepared.skipped.push((at, Skip::UncheckedScheme)),
             (Err(skip), _) => {
                 prepared.skipped.push((at, skip));
-                prepared.kept_ids.extend(row.intended_id());
+                prepared.kept.extend(row.id_and_place());
             }
         }
     }
 
+    let repeated_ids = ids_of_several_places(valid.iter().map(|(_, row)| row));
     valid.sort_by_key(|(_, row)| !row.uses_tls());
-    // For the place of each accepted row, whether that row uses TLS.
+
+    // For the place of each accepted row, whether that row uses TLS, and its id.
     let mut places = BTreeMap::new();
-    let mut ids = BTreeSet::new();
     for (at, row) in valid {
         let place = row.endpoint.place();
         match places.get(&place) {
-            Some(true) if !row.uses_tls() => prepared.skipped.push((at, Skip::HasTlsTwin)),
-            Some(_) => prepared.skipped.push((at, Skip::RepeatedUrl)),
-            None if ids.contains(&row.id) => prepared.skipped.push((at, Skip::RepeatedId)),
+            _ if repeated_ids.contains(&row.id) => {
+                prepared.skipped.push((at, Skip::RepeatedId));
+                prepared.kept.extend([place, row.id]);
+            }
+            Some((true, _)) if !row.uses_tls() => prepared.skipped.push((at, Skip::HasTlsTwin)),
+            Some((_, id)) => {
+                prepared.skipped.push((at, Skip::RepeatedUrl));
+                // With an id of its own, the row may have been given its neighbour's URL by mistake.
+                prepared.kept.extend((*id != row.id).then_some(row.id));
+            }
             None => {
-                places.insert(place, row.uses_tls());
-                ids.insert(row.id.clone());
+                places.insert(place, (row.uses_tls(), row.id.clone()));
                 prepared.rows.push((at, row));
             }
         }
@@ -218,4 +228,13 @@ pub fn prepare(input: &[InputRow]) -> Prepared {
     prepared.rows.sort_by_key(|(at, _)| *at);
     prepared.skipped.sort_unstable();
     prepared
+}
+
+fn ids_of_several_places<'a>(rows: impl Iterator<Item = &'a ListRow>) -> BTreeSet<String> {
+    let mut endpoints = BTreeMap::new();
+    let differs = |row: &&'a ListRow| {
+        let earlier = endpoints.insert(row.id.as_str(), &row.endpoint);
+        earlier.is_some_and(|endpoint| endpoint.place() != row.endpoint.place())
+    };
+    rows.filter(differs).map(|row| row.id.clone()).collect()
 }

@@ -233,8 +233,15 @@ impl State {
         let mut changes = Vec::new();
         let mut skipped = prepared.skipped;
         let mut unchanged = 0;
-        let ids = prepared.rows.iter().map(|(_, row)| &row.id).chain(&prepared.kept_ids);
-        let ids: BTreeSet<&str> = ids.map(String::as_str).collect();
+        let mut ids: BTreeSet<&str> = prepared.rows.iter().map(|(_, row)| row.id.as_str()).collect();
+        for (id, (_, member)) in &own {
+            let has_kept_place =
+                || member.profile.approved_endpoint().is_some_and(|it| prepared.kept.contains(&it.place()));
+            if !ids.contains(id) && (prepared.kept.contains(*id) || has_kept_place()) {
+                ids.insert(id);
+            }
+        }
+
         let missing = own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
         changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
 

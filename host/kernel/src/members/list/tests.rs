@@ -103,15 +103,21 @@ fn a_list_has_one_member_for_each_host_and_path_and_counts_what_it_skips() {
     ]));
 
     let ids: Vec<_> = prepared.rows.iter().map(|(at, row)| (*at, row.id.as_str(), row.name())).collect();
-    let expected =
-        [(1, "a.org/linux", "a.org"), (2, "a.org/other", "a.org"), (5, "x", "x"), (8, "time.org", "time.org")];
+    let expected = [(1, "a.org/linux", "a.org"), (2, "a.org/other", "a.org"), (8, "time.org", "time.org")];
     assert_eq!(ids, expected.map(|(at, id, name)| (at, id, name.into())));
 
     let scheme = Skip::UncheckedScheme;
     let weight = Skip::Label(LabelError::Weight);
     assert_eq!(
         prepared.skipped,
-        [(0, Skip::HasTlsTwin), (3, scheme), (4, Skip::RepeatedUrl), (6, Skip::RepeatedId), (7, weight)]
+        [
+            (0, Skip::HasTlsTwin),
+            (3, scheme),
+            (4, Skip::RepeatedUrl),
+            (5, Skip::RepeatedId),
+            (6, Skip::RepeatedId),
+            (7, weight)
+        ]
     );
 }
 

@@ -36,8 +36,8 @@ const PUBLIC_URLS: &str =
 ///
 /// Without --labels, the list keeps its labels. The command fails if the column of one is missing or unusable.
 ///
-/// If a row is unreadable, for example by a typo, the node with its id stays as it is. The other rows apply, and the exit
-/// code is 1.
+/// If a row is unreadable, for example by a typo, or the cluster refuses it, the node with its id or URL stays as it is.
+/// The other rows apply, and the exit code is 1.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes sync mirrors.csv

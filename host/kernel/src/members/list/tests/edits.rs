@@ -15,6 +15,26 @@ fn a_typo_leaves_the_member_as_it_is_and_is_reported() {
 }
 
 #[test]
+fn an_id_or_url_of_another_row_changes_no_member() {
+    let mut world = World::with_list("enforce", "abc");
+    for (row, not_updated) in [
+        ("a http://b.org", "ab"),
+        ("c http://b.org", "bc"),
+        ("b http://a.org", "b"),
+        ("b http://c.org", "bc"),
+        ("- htp://b.org", "b"),
+        ("x http://b.org weight=heavy", "b"),
+    ] {
+        let plan = world.sync(&["a http://a.org", row, "c http://c.org"]);
+        assert_eq!((plan.changes, plan.not_updated.concat()), (vec![], not_updated.into()), "{row}");
+    }
+
+    let plan = world.sync(&["a http://a.org", "a https://a.org", "b http://b.org", "x http://b.org", "c http://c.org"]);
+    assert_eq!(plan.skipped, [(0, Skip::HasTlsTwin), (3, Skip::RepeatedUrl)]);
+    assert_eq!((plan.count(RowEffect::Changed), plan.not_updated.len()), (1, 0));
+}
+
+#[test]
 fn a_typo_in_the_scheme_keeps_a_member_without_an_id() {
     let mut world = World::with_checks("enforce", "");
     world.sync(&["- https://a.org/pub/"]);
