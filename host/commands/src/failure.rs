@@ -31,7 +31,7 @@ pub struct Failure {
     pub is_usage_error: bool,
     /// The node must not be started again: exit code 78.
     pub is_permanent: bool,
-    /// The reader of standard output has closed it, as `| head` does. Exit code 0, and no message.
+    /// The reader of standard output has closed it, as `| head` does, which ends a stream. Exit code 0, and no message.
     pub output_closed: bool,
 }
 
@@ -72,6 +72,11 @@ impl Failure {
     /// The reader of standard output has closed it.
     pub fn output_closed() -> Self {
         Self { output_closed: true, ..Self::plain("standard output is closed") }
+    }
+
+    /// Lets a command go on whose output nobody reads.
+    pub(crate) fn unless_output_closed(self) -> Result<(), Self> {
+        if self.output_closed { Ok(()) } else { Err(self) }
     }
 
     /// Adds the location of the problem, such as a route or a file.

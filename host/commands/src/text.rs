@@ -9,13 +9,15 @@ pub mod wrap;
 
 use std::borrow::Cow;
 use std::fs::File;
-use std::io::{ErrorKind, Write};
+use std::io::{ErrorKind, IsTerminal as _, Write};
 use std::os::fd::AsFd as _;
+use std::os::unix::fs::FileTypeExt as _;
 use std::sync::OnceLock;
 
 pub use api::text::{capture_hint, format_utc};
 pub use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::base::plain;
+use rustix::fs::{OFlags, fcntl_getfl};
 use serde_json::Value;
 pub use table::Columns;
 use terminal_size::{Height, Width};
@@ -75,23 +77,53 @@ pub fn sentences(text: &str) -> String {
     text.lines().map(|line| sentence(line, line.len() - line.trim_start().len() + 2)).collect()
 }
 
-/// Writes results to standard output. If the reader has closed the pipe, as `head` does, the command succeeds.
+/// Writes results to standard output. If the reader has closed the pipe, as `head` does, they are discarded, so that the
+/// command does its work and keeps its exit code.
 pub fn print(text: &str) -> Result<(), Failure> {
+    print_part(text).or_else(Failure::unless_output_closed)
+}
+
+/// Writes a part of a stream or a long listing, which ends with [`Failure::output_closed`] if nobody reads it any more.
+pub fn print_part(text: &str) -> Result<(), Failure> {
     print_bytes(plain::lines(text).as_bytes())
 }
 
 /// Writes a result with a new token or key. Unlike [`print()`], this fails if the reader has closed the pipe, and returns
 /// only when a file has the text on its disk.
 pub fn print_new_key(text: &str) -> Result<(), Failure> {
-    print(text).map_err(|failure| {
+    print_part(text).map_err(|failure| {
         if failure.output_closed { Failure::new(failure.message, "check the program that reads it") } else { failure }
     })?;
     sync_standard_output().map_err(|error| write_failure(&error))
 }
 
+/// Fails if standard output would swallow a token without an error. A command whose output is the only copy calls this
+/// before it changes anything.
+pub fn check_output_keeps_token() -> Result<(), Failure> {
+    if is_output_kept().map_err(|error| write_failure(&error))? {
+        return Ok(());
+    }
+    Err(Failure::new(
+        "standard output is closed or discarded, and would have the only copy of the token",
+        "nothing was changed; redirect the output to a file",
+    ))
+}
+
+/// Rust opens `/dev/null` in place of a closed standard output, and hides the errors of one that is only open for reading.
+fn is_output_kept() -> std::io::Result<bool> {
+    let output = standard_output()?;
+    let is_writable = fcntl_getfl(&output)?.intersects(OFlags::WRONLY | OFlags::RDWR);
+    let is_sink = output.metadata()?.file_type().is_char_device() && !output.is_terminal();
+    Ok(is_writable && !is_sink)
+}
+
 fn sync_standard_output() -> std::io::Result<()> {
-    let output = File::from(std::io::stdout().as_fd().try_clone_to_owned()?);
+    let output = standard_output()?;
     if output.metadata()?.is_file() { output.sync_data() } else { Ok(()) }
+}
+
+pub(crate) fn standard_output() -> std::io::Result<File> {
+    std::io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Writes a text of this program that has colours. They are left out for pipes and with `NO_COLOR`.
@@ -99,7 +131,7 @@ pub(crate) fn print_coloured(text: &str) -> Result<(), Failure> {
     write(&mut anstream::stdout().lock(), text.as_bytes())
 }
 
-/// Writes bytes to standard output, unchanged.
+/// Like [`print_part`], for bytes that stay unchanged.
 pub fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
     write(&mut std::io::stdout().lock(), bytes)
 }

@@ -1,9 +1,10 @@
-//! `nodes sync` over a connection that loses an answer, and with a file whose columns change.
+//! `nodes sync` over a connection that loses an answer, and with files whose columns change or whose rows have typos.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::Command;
 
-use cluster::kit::{find_member, run_err, start_super};
+use cluster::kit::{find_member, program, run_err, start_super};
 use serde_json::{Value, json};
 
 /// Starts a proxy that closes a connection instead of forwarding an answer with this text. Returns its address.
@@ -72,4 +73,42 @@ fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
     assert!(preview.contains("1 node loses the label `tier`: one (gold)"), "{preview}");
     assert_eq!(labels(), json!({ "level": "gold", "weight": "5" }));
     assert!(site.run_ok(&sync).contains("nothing changed"));
+}
+
+#[test]
+fn a_spoilt_row_keeps_its_node_and_fails_the_sync_even_if_nobody_reads_the_output() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let write = |row: &str| {
+        let text = format!("id,url,enabled,country\nm1,@1,yes,DE\n{row}\nm3,@3,yes,DE\n");
+        std::fs::write(site.folder.join("list.csv"), text.replace('@', "http://127.0.0.1/p")).unwrap();
+    };
+    let sync = ["nodes", "sync", "list.csv", "--yes"];
+    let sync_into_closed_pipe = || {
+        let (_, pipe) = std::io::pipe().unwrap();
+        let mut command = Command::new(program());
+        command.args(sync).args(["--config", "node.toml"]).current_dir(&site.folder);
+        command.stdout(pipe).output().unwrap().status.code()
+    };
+
+    write("m2,@2,yes,DE");
+    assert_eq!(sync_into_closed_pipe(), Some(0));
+    assert!(site.run_ok(&sync).contains("nothing changed"));
+
+    for row in [
+        "#N/A,@2,yes,DE",
+        "#REF!,@2,yes,DE",
+        "m3,@2,yes,DE",
+        "m1,@2,yes,DE",
+        "m2;@2;yes;DE",
+        "m2 @2,yes,NO",
+        ",@2,maybe,DE",
+        "m2,@1,yes,DE",
+        "m2,@3,yes,DE",
+    ] {
+        write(row);
+        assert_eq!(sync_into_closed_pipe(), Some(1), "{row}");
+        write("m2,@2,yes,DE");
+        assert!(site.run_ok(&sync).contains("nothing changed"), "{row}");
+    }
 }

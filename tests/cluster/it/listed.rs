@@ -64,6 +64,12 @@ fn a_list_is_checked_without_a_cluster() {
     assert!(lines[2].contains("redirects to https://new.example/"), "{text}");
     assert!(text.contains("skipped 1 row (line 3)") && text.contains("checked 4 URLs"), "{text}");
 
+    let (_, closed_pipe) = std::io::pipe().unwrap();
+    let mut unread = Command::new(program());
+    unread.args(["check", "--from", "list", "--timeout", "60s"]).current_dir(folder.path()).stdout(closed_pipe);
+    unread.env("XDG_CACHE_HOME", program().with_file_name("cache"));
+    assert_eq!(unread.output().unwrap().status.code(), Some(1));
+
     // A busy machine answers late, which would leave the time server's result unknown.
     let output = check(&["--json", "--component", "builtin:check-ntp", "--policy-config", r#"{"max_offset":"60s"}"#]);
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();

@@ -44,7 +44,7 @@ use user::User;
 
 use crate::client::printable;
 use crate::failure::Failure;
-use crate::text::print;
+use crate::text::print_part;
 
 /// Options of the demo.
 #[derive(Clone, Debug)]
@@ -129,7 +129,7 @@ pub async fn run(options: Options) -> Result<(), Failure> {
     let Demo { cluster, screen, tally, .. } = demo;
     drop(screen);
     let stopped = cluster.stop().await;
-    print(&format!("{}\n", tally.summary()))?;
+    print_part(&format!("{}\n", tally.summary()))?;
     outcome.and(stopped)
 }
 

@@ -27,7 +27,7 @@ use view::{Request, View};
 use super::cluster::{ADMIN_TOKEN, FOUNDER};
 use super::console::{self, Commands, ConsoleCommand};
 use crate::failure::Failure;
-use crate::text::{print, print_new_key};
+use crate::text::{print_new_key, print_part};
 
 /// The state of the cluster at one moment.
 #[derive(Clone, Debug, Default)]
@@ -85,7 +85,7 @@ impl Screen {
     /// Shows the first status, and starts to read commands. `None` if commands cannot be read.
     pub fn open(&mut self, greeting: &str, status: Status) -> Result<Option<Commands>, Failure> {
         if !terminal::is_interactive() {
-            print(&format!("{greeting}\n{}\n", status.plain_text()))?;
+            print_part(&format!("{greeting}\n{}\n", status.plain_text()))?;
             return Ok(console::read_commands());
         }
 
@@ -125,7 +125,7 @@ impl Screen {
     }
 
     fn print_with(&self, add: fn(&mut View, &str), text: &str) -> Result<(), Failure> {
-        let Some(full_screen) = self.active_full_screen() else { return print(&format!("{text}\n")) };
+        let Some(full_screen) = self.active_full_screen() else { return print_part(&format!("{text}\n")) };
         add(&mut full_screen.view.lock(), text);
         Ok(())
     }

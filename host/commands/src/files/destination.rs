@@ -5,7 +5,6 @@
 
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
-use std::os::fd::AsFd as _;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
@@ -17,7 +16,7 @@ use super::is_standard;
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
-use crate::text::{print_bytes, write_note};
+use crate::text::{print_bytes, standard_output, write_note};
 
 /// What happens to a file that exists already.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,7 +101,11 @@ impl Destination {
 
     /// Whether it is a device such as `/dev/null`, which keeps nothing.
     pub fn is_device(&self) -> bool {
-        let found = if self.is_standard_output() { standard_output() } else { self.path.metadata() };
+        let found = if self.is_standard_output() {
+            standard_output().and_then(|own| own.metadata())
+        } else {
+            self.path.metadata()
+        };
         found.is_ok_and(|found| found.file_type().is_char_device())
     }
 
@@ -219,7 +222,7 @@ impl Prepared<'_> {
         let destination = self.destination;
         match (&self.draft, &destination.target) {
             (Some(draft), Target::File(file)) => destination.place(draft, file),
-            _ => destination.send(&mut destination.open_stream()?, self.bytes),
+            _ => destination.send(&mut destination.open_stream()?, self.bytes).or_else(Failure::unless_output_closed),
         }
     }
 }
@@ -237,11 +240,9 @@ impl Drop for Draft {
 
 /// Whether a path such as `/dev/stdout` leads to standard output, which may be a file that the shell appends to.
 fn is_standard_output(found: &Metadata) -> bool {
-    standard_output().is_ok_and(|own| (own.dev(), own.ino()) == (found.dev(), found.ino()))
-}
-
-fn standard_output() -> io::Result<Metadata> {
-    File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()
+    standard_output()
+        .and_then(|own| own.metadata())
+        .is_ok_and(|own| (own.dev(), own.ino()) == (found.dev(), found.ino()))
 }
 
 /// Explains why a file cannot be written.

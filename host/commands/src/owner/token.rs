@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::signed::load_key;
+use crate::text::check_output_keeps_token;
 
 /// Print a token that reads about your own nodes and records
 ///
@@ -50,6 +51,7 @@ impl PrintToken {
             })?,
         };
         let key = load_key(&file)?;
+        check_output_keeps_token()?;
 
         let SigningContext { cluster, now_ms, .. } = SigningContext::fetch(&source.api_for_key(&file)?).await?;
         let expires_ms = now_ms.saturating_add(self.valid_for);

@@ -16,7 +16,7 @@ use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::options::pages::note_shortened;
 use crate::stream::{Event, EventReader, LiveStream};
-use crate::text::{note, print};
+use crate::text::{note, print_part};
 
 /// Number of past events in a terminal, and before new ones.
 const RECENT: usize = 20;
@@ -56,7 +56,7 @@ impl Watch {
     async fn follow(self) -> Result<(), Failure> {
         let route = self.route(self.limit.map_or(RECENT, usize::from));
         let stream = LiveStream::new(self.source.node_apis()?, route);
-        Err(stream.follow(|event| print(&self.text(&event))).await)
+        Err(stream.follow(|event| print_part(&self.text(&event))).await)
     }
 
     async fn list(self) -> Result<(), Failure> {
@@ -72,11 +72,11 @@ impl Watch {
         let mut lines = Vec::new();
         while let Some(event) = reader.next_event().await? {
             let text = self.text(&event);
-            if is_table { lines.push(text) } else { print(&text)? }
+            if is_table { lines.push(text) } else { print_part(&text)? }
         }
 
         let left_out = lines.len().saturating_sub(limit.unwrap_or(usize::MAX));
-        lines.iter().skip(left_out).try_for_each(|line| print(line))?;
+        lines.iter().skip(left_out).try_for_each(|line| print_part(line))?;
         if left_out > 0 {
             note_shortened(lines.len() - left_out, &lines.len());
         }

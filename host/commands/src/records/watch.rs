@@ -17,7 +17,7 @@ use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
 use crate::stream::{Event, EventReader, LiveStream};
-use crate::text::{field, note, pluralize, print, time};
+use crate::text::{field, note, pluralize, print_part, time};
 
 /// Continuing after the last line could skip a gap, or append to half a line.
 const RETRY_HINT: &str = "export again with the same --after, and replace this output";
@@ -169,9 +169,9 @@ impl Printer<'_> {
         match self.watch.source.output.output {
             Format::Json => {
                 self.lacks_bodies |= record.state == "signed" && record.body.is_none();
-                print(&format!("{}\n", json!({ "place": place, "record": data })))?;
+                print_part(&format!("{}\n", json!({ "place": place, "record": data })))?;
             }
-            Format::Table => print(&record_line(&record))?,
+            Format::Table => print_part(&record_line(&record))?,
         }
         self.printed += 1;
         Ok(())

@@ -19,6 +19,9 @@ const LINES: [&str; 7] = [
     "token create validator",
 ];
 
+/// These of [`LINES`] write their key to a file, so scripts may discard their output.
+const WITH_KEY_FILE: [&str; 3] = ["init", "join", "key"];
+
 /// Their summaries sound like those of [`LINES`], but they print only keys that exist already.
 const OTHERS: [&str; 1] = ["validators keys"];
 
@@ -27,6 +30,11 @@ fn lost_outputs() -> [(&'static str, Stdio); 2] {
     let full = File::options().write(true).open("/dev/full").unwrap();
     let (_, pipe) = std::io::pipe().unwrap();
     [("full", full.into()), ("pipe", pipe.into())]
+}
+
+/// Writes to these seem to succeed. A program that is started with `>&-` has the first one.
+fn discarded_outputs() -> [(&'static str, Stdio); 2] {
+    [("null", Stdio::null()), ("read-only", File::open(cluster::kit::program()).unwrap().into())]
 }
 
 fn run(site: &Site, token: &str, line: &str, output: Stdio) -> Output {
@@ -71,7 +79,21 @@ fn a_command_fails_if_its_new_key_is_lost() {
             }
         }
     }
+
+    // The token of a demo ends with it.
+    for (number, line) in LINES.iter().enumerate().filter(|(_, line)| !line.starts_with("demo")) {
+        let has_file = WITH_KEY_FILE.iter().any(|name| line.starts_with(name));
+        for (kind, discarded) in discarded_outputs() {
+            let line = line.replace('@', &format!("{kind}-{number}")).replace("JOIN", join_token.trim());
+            let output = run(&site, &admin, &line, discarded);
+            let is_right = if has_file { output.status.success() } else { is_output_failure(&output) };
+            if !is_right {
+                findings.push(format!("`{line}` ({kind}) ends with {}: {}", output.status, errors(&output)));
+            }
+        }
+    }
     assert_none(&findings);
+    assert!(!site.run_ok(&["operators", "list"]).contains("null-"));
 }
 
 #[test]
@@ -84,7 +106,7 @@ fn a_renewal_leaves_its_admin_a_token_that_works() {
     let printed = |output: &Output| serde_json::from_slice::<Value>(&output.stdout).unwrap();
 
     for line in [RENEWAL, &format!("{RENEWAL} --json")] {
-        for (kind, lost) in lost_outputs() {
+        for (kind, lost) in lost_outputs().into_iter().chain(discarded_outputs()) {
             let output = run(&site, &old, line, lost);
             assert!(is_output_failure(&output) && works(&old), "{line} ({kind}): {}", errors(&output));
         }
@@ -106,4 +128,12 @@ fn a_renewal_leaves_its_admin_a_token_that_works() {
     assert!(stored.as_object().unwrap().keys().all(|name| renewed.get(name).is_some()), "{renewed}");
     let lifetime = |operator: &Value| operator["expires_ms"].as_u64().unwrap() - operator["added_ms"].as_u64().unwrap();
     assert_eq!(lifetime(&renewed), lifetime(stored));
+
+    let mut token = renewed["token"].as_str().unwrap().to_owned();
+    for (asked, is_shortened) in [("90d", false), ("180d", true)] {
+        let renew = || run(&site, &token, &format!("{RENEWAL} --valid-for={asked}"), Stdio::piped());
+        let output = repeat_during_elections(renew, |output| (!output.status.success()).then(|| errors(output)));
+        assert_eq!(errors(&output).contains("was shortened"), is_shortened, "{}", errors(&output));
+        token = String::from_utf8(output.stdout).unwrap();
+    }
 }

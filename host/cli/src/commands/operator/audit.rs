@@ -74,9 +74,8 @@ impl Audit {
         })?;
 
         let (name, verdict) = verdict(&result);
-        let printed = self.connection.output.print(&to_json(&result, name), |_| text(&result, name));
-        // A closed pipe must not turn a difference into exit code 0.
-        verdict.and(printed)
+        self.connection.output.print(&to_json(&result, name), |_| text(&result, name))?;
+        verdict
     }
 
     async fn download(&self) -> Result<Backup, Failure> {

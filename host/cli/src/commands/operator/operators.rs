@@ -12,7 +12,10 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::output::Format;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, format_utc, note, pairs, pluralize, print_new_key, time};
+use commands::text::{
+    Columns, NONE, check_output_keeps_token, field, format_duration, format_utc, note, pairs, pluralize, print_new_key,
+    time,
+};
 use http::Method;
 use kernel::base::text::trim_copied;
 use kernel::operator::names::{OperatorRole, Validity};
@@ -21,6 +24,8 @@ use rest::access::generate_token;
 use serde_json::{Value, json};
 
 const OPERATORS: &str = "/v1/operators";
+/// A token that ends less than this before the requested time was not shortened, because the supers' clocks differ.
+const CLOCK_MARGIN_MS: u64 = 10_000;
 
 /// Give people and programs tokens with a name and a role
 #[derive(Debug, Subcommand)]
@@ -83,6 +88,7 @@ impl Add {
     async fn run(self) -> Result<(), Failure> {
         let Self { name, role, valid, reason, connection } = self;
         let api = connection.operator_api()?;
+        check_output_keeps_token()?;
 
         let is_renewal = is_own_name(&api, &name).await?;
 
@@ -103,9 +109,10 @@ impl Add {
 
 /// Prints the new token before the request that ends the old one, so that a lost output locks nobody out.
 async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format) -> Result<(), Failure> {
+    let now_ms = api.read::<view::Status>("/v1/status").await?.time_ms;
     let text = match format {
         Format::Table => format!("{token}\n"),
-        Format::Json => format!("{:#}\n", with_token(json!(preview_renewal(api, body).await?), token)),
+        Format::Json => format!("{:#}\n", with_token(json!(preview_renewal(api, body, now_ms).await?), token)),
     };
     print_new_key(&text).map_err(|failure| Failure {
         message: format!("{}, so your token was not renewed", failure.message),
@@ -113,15 +120,30 @@ async fn renew(api: &ApiClient, body: &AddOperator, token: &str, format: Format)
     })?;
 
     let answer = api.send(Method::POST, OPERATORS, body).await.map_err(renewal_failure)?;
-    note(&added_text(&decode(&answer)?));
+    let renewed = decode(&answer)?;
+    note(&added_text(&renewed));
     note("your old token is no longer valid");
+    if let Some(warning) = shortening_warning(&renewed, body.valid_ms, now_ms.unwrap_or(renewed.added_ms)) {
+        note(&warning);
+    }
     Ok(())
 }
 
+/// `None` if the token is valid for as long as `--valid-for` has asked.
+fn shortening_warning(renewed: &OperatorView, asked_ms: Option<u64>, now_ms: u64) -> Option<String> {
+    let (asked_ms, expires_ms) = asked_ms.zip(renewed.expires_ms)?;
+    (expires_ms.saturating_add(CLOCK_MARGIN_MS) < now_ms.saturating_add(asked_ms)).then(|| {
+        format!(
+            "warning: --valid-for {} was shortened, because a renewal cannot exceed the old token's lifetime, or outlast \
+             the token that added it. For a longer time, revoke and add the name on a super's machine, with --config",
+            format_duration(asked_ms)
+        )
+    })
+}
+
 /// The answer that a renewal would get at this moment, by the super's clock.
-async fn preview_renewal(api: &ApiClient, body: &AddOperator) -> Result<OperatorView, Failure> {
+async fn preview_renewal(api: &ApiClient, body: &AddOperator, now_ms: Option<u64>) -> Result<OperatorView, Failure> {
     let all = api.read::<view::Operators>(OPERATORS).await?.operators;
-    let now_ms = api.read::<view::Status>("/v1/status").await?.time_ms;
     let now_ms =
         now_ms.ok_or_else(|| Failure::plain("the super does not tell its time, so your token was not renewed"))?;
 

@@ -14,7 +14,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::terms::TermsOptions;
 use commands::options::values::{optional_reason, role};
-use commands::text::{Columns, field, note, pluralize, short, time};
+use commands::text::{Columns, check_output_keeps_token, field, note, pluralize, short, time};
 use config::{PeerAddress, Role};
 use http::Method;
 use kernel::Digest;
@@ -111,6 +111,7 @@ impl Create {
             return Err(Failure::usage("an endpoint belongs to one node", hint));
         }
 
+        check_output_keeps_token()?;
         let is_closed = role == Role::Follower && is_closed(&connection.node_api_with_any_rights()?).await?;
         let permit_role = match role.trusted() {
             Some(TrustedRole::Super) => Some(PermitRole::Super),

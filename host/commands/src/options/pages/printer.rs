@@ -7,7 +7,7 @@ use crate::client::pages::Page;
 use crate::client::unreadable;
 use crate::failure::Failure;
 use crate::options::output::indented;
-use crate::text::print;
+use crate::text::print_part;
 
 /// The columns of a table fit all its rows, so these wait in memory. Beyond this size, another table begins. It holds
 /// about 25,000 nodes.
@@ -62,7 +62,7 @@ impl<'a, 'b> Printer<'a, 'b> {
             let comma = if self.count + at == 0 { "" } else { "," };
             text.extend([comma, "\n    ", &indented(item, "    ")]);
         }
-        print(&text)
+        print_part(&text)
     }
 
     fn print_table(&mut self) -> Result<(), Failure> {
@@ -74,7 +74,7 @@ impl<'a, 'b> Printer<'a, 'b> {
         }
         json.push('}');
 
-        print(&table(&json).map_err(|error| unreadable(&error))?)
+        print_part(&table(&json).map_err(|error| unreadable(&error))?)
     }
 
     /// `more_fields` go into the JSON, unless the pages have them.
@@ -88,7 +88,7 @@ impl<'a, 'b> Printer<'a, 'b> {
             for (name, value) in &more_fields {
                 text.push_str(&format!(",\n  {}: {}", Value::from(name.as_str()), indented(value, "  ")));
             }
-            print(&format!("{text}\n}}\n"))?;
+            print_part(&format!("{text}\n}}\n"))?;
         }
         Ok(Shown { count: self.count, fields })
     }
