@@ -59,6 +59,44 @@ pub struct BanBody {
     pub dry_run: bool,
 }
 
+/// An operator's maintenance window for `node` or `nodes`, with `end_ms` or `duration_ms`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AddMaintenanceBody {
+    /// Public key of the member, 64 hex digits.
+    pub node: Option<String>,
+    /// Public keys of several members, at most 10,000. All get the window, or none.
+    pub nodes: Option<Vec<String>>,
+    /// Start, ms since 1970: between one round and 90 days ahead. The default is the earliest.
+    pub start_ms: Option<u64>,
+    /// End, ms since 1970.
+    pub end_ms: Option<u64>,
+    /// Length, ms: from one round to 30 days.
+    pub duration_ms: Option<u64>,
+    /// Reason for the change log and for everybody who may read about the members, at most 200 characters.
+    pub reason: String,
+    /// Only check the request, and return the window.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
+/// The end of operators' maintenance windows for `node` or `nodes`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LiftMaintenanceBody {
+    /// Public key of the member, 64 hex digits.
+    pub node: Option<String>,
+    /// Public keys of several members, at most 10,000.
+    pub nodes: Option<Vec<String>>,
+    /// Start of the window, ms since 1970. The default is all windows that are active or start within a round.
+    pub start_ms: Option<u64>,
+    /// Reason for the change log, at most 200 characters.
+    pub reason: String,
+    /// Only check the request, and return the number of members that would change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
 /// The members whose bans and suspensions are lifted: `node`, `nodes`, or `policy` with `since`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -102,8 +102,8 @@ pub use nodes::{
 pub use operators::{OperatorView, Operators, WhoAmI};
 pub use outages::{CauseCount, NodeOutage, OutageGroup, OutageList, OutageView, RecentOutages};
 pub use owner::{
-    MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections, OwnerEvent,
-    RetirementView,
+    MaintenanceAdded, MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, ObjectionView, Objections,
+    OwnerEvent, RetirementView,
 };
 pub use page::{PageBody, PageView};
 pub use paging::{HistoryLinks, PageLinks, SinceView};

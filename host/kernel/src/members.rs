@@ -17,6 +17,7 @@ use crate::members::list::ListEntry;
 use crate::members::outages::Outages;
 use crate::members::owner::OwnerData;
 use crate::members::reliability::Tally;
+use crate::operator::maintenance::OperatorWindow;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
 use crate::{
@@ -171,6 +172,9 @@ pub struct Profile {
     /// read this. `None` until the first such change at feature level 8.
     #[n(24)]
     pub restriction_changed_ms: Option<u64>,
+    /// The maintenance that operators have declared; `None` if there is none.
+    #[n(25)]
+    pub operator_windows: Option<Vec<OperatorWindow>>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.

@@ -2,6 +2,7 @@
 
 pub mod config_file;
 pub mod idempotency;
+pub mod maintenance;
 pub mod names;
 pub mod operate;
 pub mod page;

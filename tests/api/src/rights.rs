@@ -188,6 +188,7 @@ fn only_these_routes_are_open_or_change_something_without_an_admin() {
     assert_eq!(
         with("operator", false),
         "/v1/bans /v1/bans/lift /v1/cluster/backup/report /v1/keys/{key}/admit /v1/keys/{key}/expel /v1/labels \
+         /v1/maintenance/add /v1/maintenance/lift \
          /v1/nodes/{node}/check /v1/nodes/{node}/class /v1/nodes/{node}/labels /v1/objections/{node}/answer /v1/page \
          /v1/permits /v1/permits/revoke"
     );

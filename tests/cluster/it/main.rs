@@ -44,6 +44,7 @@ mod languages;
 mod list_sync;
 mod listed;
 mod log_and_shutdown;
+mod maintenance;
 mod memory;
 mod orchestration;
 mod outputs;

@@ -175,7 +175,7 @@ codes! {
         "with this window, the node would have more than guardrails.maintenance_minutes in 30 days",
         "choose a shorter or later window, or cancel a planned one; `pingward maintenance NODE` lists them";
     NoWindow "no_window" 409 "there is no maintenance to end",
-        "the node has no such window that is active or planned",
+        "the node has no such window that is active or planned; an owner cannot end an operator's window",
         "`pingward maintenance NODE` lists its windows";
     CannotObject "cannot_object" 409 "the objection is not possible",
         "the node has no ban or suspension, or its last objection is open or was just rejected",

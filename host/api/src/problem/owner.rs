@@ -2,7 +2,7 @@
 
 use crate::text::format_utc;
 use kernel::base::format::format_duration;
-use kernel::base::limits::MAINTENANCE_WINDOWS;
+use kernel::base::limits::{MAINTENANCE_WINDOWS, OPERATOR_WINDOWS};
 use kernel::members::owner::maintenance::MaintenanceError;
 use kernel::members::owner::objection::ObjectionError;
 
@@ -49,6 +49,26 @@ impl From<MaintenanceError> for Problem {
                     .hint("cancel a planned window, or wait until one is 30 days old")
             }
             MaintenanceError::NoWindow => Self::of(Code::NoWindow),
+            MaintenanceError::TooLong { max_ms } => {
+                Self::new(Code::BadWindow, format!("the window may last at most {}", format_duration(max_ms)))
+                    .hint("declare a shorter one, and another one when it ends")
+                    .with("max_ms", max_ms)
+            }
+            MaintenanceError::EndsBeforeStart { start_ms } => {
+                Self::new(Code::BadWindow, format!("the window must end after its start, {}", format_utc(start_ms)))
+                    .hint("choose a later end")
+                    .with("start_ms", start_ms)
+            }
+            MaintenanceError::TooManyOfOperators(node) => {
+                let detail = format!("the node {node} has {OPERATOR_WINDOWS} windows of operators, which is the limit");
+                Self::new(Code::MaintenanceQuota, detail)
+                    .hint("cancel a planned window, or wait until one is over")
+                    .with("node", node.to_string())
+            }
+            MaintenanceError::NoOperatorWindow => {
+                Self::new(Code::NoWindow, "none of these nodes has such a window of an operator")
+                    .hint("name a planned window by its start; `pingward maintenance NODE` lists the windows")
+            }
         }
     }
 }

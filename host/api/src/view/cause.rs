@@ -235,7 +235,7 @@ impl Cause {
     /// and so has no follower.
     pub fn fitted_to(mut self, LastRound { facts, is_listed, is_catching_up }: LastRound) -> Self {
         let cure = if facts.condition == Condition::Maintenance {
-            "The node must be up when the window ends. If you end the window early, you keep the unused time."
+            "The node must be up when the window ends. If you end your own window early, you keep the unused time."
         } else if is_redirect(&self.text) {
             REDIRECT_CURE
         } else if is_catching_up {

@@ -61,8 +61,8 @@ pub struct ChangeView {
     /// Policies: `staged`, `approved`, `shadow`, `activation`, `rollback`, `automatic_rollback`, `cancelled`,
     /// `moves_accepted`, `builtin`, `file_policy`, `approvers`. Releases before 0.6.0 stored a rollback as an activation.
     /// Settings: `setting`. Nodes: `ban`, `lift`, `objection`, `removal`, `class`, `endpoint`, `admission`, `expulsion`,
-    /// `key_replaced`. Points: `compensation`, `payout`. Access: `operator`, `token`, `request`. Cluster: `super`,
-    /// `validator`, `presence`, `batch`, `forgery`, `time`, `feature_level`, `restore`, `other`.
+    /// `key_replaced`, `maintenance`. Points: `compensation`, `payout`. Access: `operator`, `token`, `request`. Cluster:
+    /// `super`, `validator`, `presence`, `batch`, `forgery`, `time`, `feature_level`, `restore`, `other`.
     #[serde(default)]
     #[schema(required = true)]
     pub kind: Cow<'static, str>,

@@ -23,7 +23,7 @@ pub struct OutageView {
     pub cause: Cause,
     /// Whether the supers may have been the cause in each of its rounds.
     pub doubtful: bool,
-    /// Whether the owner had declared maintenance.
+    /// Whether the owner or an operator had declared maintenance.
     pub maintenance: bool,
     /// Whether the node had never served before.
     pub never_served: bool,

@@ -22,6 +22,19 @@ pub struct MaintenanceWindow {
     pub end_ms: u64,
     /// `planned`, `active` or `over`.
     pub status: Cow<'static, str>,
+    /// The reason of the operator who has declared it; null for a window of the owner, and in a follower's own status.
+    pub reason: Option<String>,
+}
+
+/// The result of an operator's declaration of maintenance.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MaintenanceAdded {
+    /// Number of members that did not have this maintenance already.
+    pub changed: u64,
+    /// Start of the window, ms since 1970.
+    pub start_ms: u64,
+    /// End of the window, ms since 1970.
+    pub end_ms: u64,
 }
 
 impl MaintenanceWindow {
@@ -30,8 +43,13 @@ impl MaintenanceWindow {
         self.status == WindowStatus::Active.name()
     }
 
-    fn of(window: Window, now_ms: u64, state: &State) -> Self {
-        Self::new(window, now_ms, window.is_active(&state.meta, now_ms))
+    /// Whether an operator has declared the window, so that the owner cannot end it.
+    pub const fn is_by_operator(&self) -> bool {
+        self.reason.is_some()
+    }
+
+    fn of((window, reason): (Window, Option<&str>), now_ms: u64, state: &State) -> Self {
+        Self { reason: reason.map(Into::into), ..Self::new(window, now_ms, window.is_active(&state.meta, now_ms)) }
     }
 
     /// Converts a window on a node that has no state of the cluster.
@@ -47,14 +65,15 @@ impl MaintenanceWindow {
         } else {
             WindowStatus::Over
         };
-        Self { start_ms, end_ms, status: status.name().into() }
+        Self { start_ms, end_ms, status: status.name().into(), reason: None }
     }
 
     /// A member's active window, or else its next one.
     pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
-        let windows = || member.windows().iter().copied();
-        let active = windows().find(|window| window.is_active(&state.meta, now_ms));
-        active.or_else(|| windows().find(|window| window.end_ms > now_ms)).map(|window| Self::of(window, now_ms, state))
+        let windows = member.all_windows();
+        let active = windows.iter().find(|(window, _)| window.is_active(&state.meta, now_ms));
+        let next = active.or_else(|| windows.iter().find(|(window, _)| window.end_ms > now_ms));
+        next.map(|window| Self::of(*window, now_ms, state))
     }
 }
 
@@ -65,7 +84,7 @@ pub struct MaintenanceView {
     pub node: String,
     /// Display name; null if it has none.
     pub name: Option<String>,
-    /// The windows of the last 30 days and the planned ones, in ascending order.
+    /// The active and planned windows, and the owner's of the last 30 days, in ascending order of start.
     pub windows: Vec<MaintenanceWindow>,
     /// Maintenance that a member may have in any 30 days, ms.
     pub quota_ms: u64,
@@ -79,10 +98,14 @@ impl MaintenanceView {
         let windows = maintenance::counted(member.windows(), maintenance::quota_time_ms(&state.meta, now_ms));
         let quota_ms = state.meta.settings.maintenance_quota_ms();
 
+        let all = member.all_windows().into_iter();
+        let counted = all.filter(|(window, reason)| reason.is_some() || windows.contains(window));
+        let views = counted.map(|window| MaintenanceWindow::of(window, now_ms, state));
+
         Self {
             node: node.to_string(),
             name: non_empty(&member.profile.name),
-            windows: windows.iter().map(|window| MaintenanceWindow::of(*window, now_ms, state)).collect(),
+            windows: views.filter(|view| !view.is_by_operator() || view.status != WindowStatus::Over.name()).collect(),
             quota_ms,
             available_ms: maintenance::available_ms(windows, now_ms, quota_ms),
         }
@@ -169,7 +192,7 @@ impl ObjectionView {
     }
 }
 
-/// An owner's request, or an operator's answer to an objection.
+/// An owner's request, an operator's answer to an objection, or an operator's change of maintenance.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OwnerEvent {
     /// Time of the event, ms since 1970.
@@ -185,7 +208,8 @@ pub struct OwnerEvent {
     pub start_ms: Option<u64>,
     /// Declared end of the maintenance window, ms since 1970; otherwise null.
     pub end_ms: Option<u64>,
-    /// The owner's text or, for an answer, the operator's; null if there is none.
+    /// The owner's text or, for an answer, the operator's; null if there is none. Maintenance has a reason only if an
+    /// operator has declared or ended it.
     pub reason: Option<String>,
     /// For `owner_set`: the new owner. Otherwise null.
     pub owner: Option<String>,
@@ -209,6 +233,12 @@ impl OwnerEvent {
         let (what, window, reason) = match change {
             OwnerChange::MaintenanceDeclared(window) => (OwnerEventKind::Maintenance, Some(window), ""),
             OwnerChange::MaintenanceEnded(window) => (OwnerEventKind::MaintenanceEnded, Some(window), ""),
+            OwnerChange::OperatorMaintenanceDeclared(it) => {
+                (OwnerEventKind::Maintenance, Some(&it.window), it.reason.as_str())
+            }
+            OwnerChange::OperatorMaintenanceEnded(it) => {
+                (OwnerEventKind::MaintenanceEnded, Some(&it.window), it.reason.as_str())
+            }
             OwnerChange::Retired(retirement) => (OwnerEventKind::Retired, None, retirement.reason.as_str()),
             OwnerChange::Objection(objection) => match &objection.answer {
                 None => (OwnerEventKind::Objection, None, objection.reason.as_str()),

@@ -30,7 +30,7 @@ kernel::named_enum! {
         Down = "down",
         /// It does not serve as far as the supers see, but they may be the cause.
         Doubtful = "doubtful",
-        /// It does not serve during maintenance that its owner has declared.
+        /// It does not serve during maintenance that its owner or an operator has declared.
         Maintenance = "maintenance",
         /// It has left the queue, and may return at any time.
         Absent = "absent",
@@ -279,7 +279,7 @@ impl Subject<'_> {
             NodeState::Suspended => format!("works, but was suspended{}", reason(Standing::Suspended)),
             NodeState::Banned if member.hot.serves_ban => format!("works, but was banned{}", reason(Standing::Banned)),
             NodeState::Down | NodeState::Doubtful => self.why_failing()?,
-            NodeState::Maintenance => "is in maintenance that its owner has declared".into(),
+            NodeState::Maintenance => "is in maintenance that its owner or an operator has declared".into(),
             NodeState::Absent => self.why_absent(),
             NodeState::Banned if member.profile.decided_by.is_none() => {
                 with_reason("was banned by an operator", &member.profile.reason)
@@ -319,7 +319,7 @@ impl Subject<'_> {
             return Cause::new(CauseKind::Stopped, None).text;
         }
         if cluster.expects_maintenance(member, 1) {
-            return "works, but its owner has declared maintenance".into();
+            return "works, but maintenance is declared for it".into();
         }
 
         match cluster.pool_return_round(member) {

@@ -94,7 +94,7 @@ enum Command {
     Accounts(owner::accounts::Accounts),
     Claim(owner::claim::Claim),
     Transfer(owner::transfer::Transfer),
-    Maintenance(owner::maintenance::Maintenance),
+    Maintenance(operator::maintenance::Maintenance),
     Object(owner::object::Object),
     Objections(owner::objections::Objections),
     Retire(owner::retire::Retire),

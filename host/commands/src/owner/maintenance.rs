@@ -33,6 +33,15 @@ use crate::text::{Columns, duration_text, field, note, short, time};
   pingward maintenance follower-1"
 )]
 pub struct Maintenance {
+    #[command(flatten)]
+    show: ShowMaintenance,
+    #[command(subcommand)]
+    change: Option<OwnersChange>,
+}
+
+// The options of `maintenance` without a subcommand. A doc comment would become the command's help.
+#[derive(Debug, Args)]
+pub struct ShowMaintenance {
     /// Show all windows and the quota of this node: its key, at least 8 digits of it, or its name; the default is the
     /// follower of --config
     node: Option<String>,
@@ -40,16 +49,14 @@ pub struct Maintenance {
     source: ReadOptions,
     #[command(flatten)]
     page: PageOptions,
-    #[command(subcommand)]
-    change: Option<Change>,
 }
 
 #[derive(Debug, Subcommand)]
-enum Change {
+pub enum OwnersChange {
     /// Declare a window in which your nodes may be down
     ///
     /// The default policies give a node that is down in the window no strikes, and no points. By default, a node may
-    /// have 8 hours of maintenance in any 30 days.
+    /// have 8 hours of maintenance in any 30 days. An operator needs no key of the node, and uses `maintenance add`.
     #[command(mut_arg("owned_node", OwnerOptions::allow_several))]
     Declare {
         /// Length of the window, such as 30m or 1h30m
@@ -77,13 +84,17 @@ enum Change {
 
 impl Maintenance {
     pub fn run(self) -> Result<(), Failure> {
-        block_on(self.execute())
+        match self.change {
+            Some(change) => block_on(change.run()),
+            None => block_on(self.show.run()),
+        }
     }
+}
 
-    async fn execute(mut self) -> Result<(), Failure> {
-        let node = if self.change.is_some() { None } else { self.source.named_or_own(self.node)? };
-        match (self.change, node) {
-            (Some(Change::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner }), _) => {
+impl OwnersChange {
+    pub async fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::Declare { duration: duration_ms, start: start_ms, end: end_ms, owner } => {
                 let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenancePayload {
                     cluster,
                     sequence,
@@ -101,7 +112,7 @@ impl Maintenance {
                 }
                 selection.send(payload).await
             }
-            (Some(Change::End { start: start_ms, owner }), _) => {
+            Self::End { start: start_ms, owner } => {
                 let payload = |Validity { cluster, sequence, expires_ms, node }| MaintenanceEndPayload {
                     cluster,
                     sequence,
@@ -111,14 +122,21 @@ impl Maintenance {
                 };
 
                 let mut selection = Selection::read(&owner).await?;
-                selection.keep_nodes_with_window(start_ms)?;
+                selection.keep_nodes_with_window(start_ms).await?;
                 selection.send(payload).await
             }
-            (None, Some(node)) => {
+        }
+    }
+}
+
+impl ShowMaintenance {
+    pub async fn run(mut self) -> Result<(), Failure> {
+        match self.source.named_or_own(self.node)? {
+            Some(node) => {
                 let node = resolve::node(&self.source.api()?, &node).await?;
                 self.source.show(&format!("/v1/nodes/{node}/maintenance"), node_text).await
             }
-            (None, None) => {
+            None => {
                 let api = self.source.api()?;
                 let listing = Listing::new(List::new(&api, "/v1/maintenance", "windows"), self.source.output());
                 self.page.show(listing, |page: &MaintenanceList| windows_text(&page.windows)).await.map(drop)
@@ -158,13 +176,16 @@ impl<'a> Selection<'a> {
     }
 
     /// Narrows all nodes of an owner to those that have the window to end: see [`may_end`].
-    fn keep_nodes_with_window(&mut self, start_ms: Option<u64>) -> Result<(), Failure> {
+    async fn keep_nodes_with_window(&mut self, start_ms: Option<u64>) -> Result<(), Failure> {
         if !self.is_all {
             return Ok(());
         }
 
-        let next = |owner: &Owner<'_>| owner.detail.as_ref().and_then(|detail| detail.maintenance.clone());
-        self.owners.retain(|owner| next(owner).is_some_and(|window| may_end(&window, start_ms)));
+        for owner in std::mem::take(&mut self.owners) {
+            if next_own_window(&owner).await?.is_some_and(|window| may_end(&window, start_ms)) {
+                self.owners.push(owner);
+            }
+        }
         if self.owners.is_empty() {
             let hint = "`pingward maintenance` lists the windows; cancel a planned one with --start or --node";
             return Err(Failure::new("none of this owner's nodes has a window to end", hint));
@@ -190,6 +211,21 @@ impl<'a> Selection<'a> {
     }
 }
 
+/// The active or next window that the owner has declared. In the node's details, an operator's window can hide it.
+async fn next_own_window(owner: &Owner<'_>) -> Result<Option<MaintenanceWindow>, Failure> {
+    let next = owner.detail.as_ref().and_then(|detail| detail.maintenance.clone());
+    if !next.as_ref().is_some_and(MaintenanceWindow::is_by_operator) {
+        return Ok(next);
+    }
+
+    let all: MaintenanceView = owner.api.read(&format!("/v1/nodes/{}/maintenance", owner.node)).await?;
+    Ok(all.windows.into_iter().find(is_own_and_open))
+}
+
+fn is_own_and_open(window: &MaintenanceWindow) -> bool {
+    !window.is_by_operator() && window.status != WindowStatus::Over.name()
+}
+
 /// Whether `maintenance end` concerns a node with this next window. A repeated command must not cancel the planned windows
 /// of other nodes.
 fn may_end(window: &MaintenanceWindow, start_ms: Option<u64>) -> bool {
@@ -200,9 +236,9 @@ fn may_end(window: &MaintenanceWindow, start_ms: Option<u64>) -> bool {
     }
 }
 
-/// The active and planned windows of a node and its quota, in one line.
+/// The owner's active and planned windows of a node and its quota, in one line.
 fn summary_text(answer: &MaintenanceView) -> String {
-    let windows = answer.windows.iter().filter(|window| window.status != WindowStatus::Over.name());
+    let windows = answer.windows.iter().filter(|window| is_own_and_open(window));
     let windows: Vec<String> = windows.map(|it| format!("{} to {}", time(it.start_ms), time(it.end_ms))).collect();
     let windows = if windows.is_empty() { "none".into() } else { windows.join(", ") };
     format!("{windows}; {} of the quota left", duration_text(answer.available_ms))
@@ -225,9 +261,10 @@ fn clock_warning(machine_ms: u64, cluster_ms: u64) -> Option<String> {
 }
 
 fn windows_text(windows: &[NextMaintenance]) -> String {
-    let mut columns = Columns::new(&["name", "key", "start", "end", "status"]);
+    let mut columns = Columns::new(&["name", "key", "start", "end", "status", "by"]);
     for NextMaintenance { node, name, window } in windows {
-        columns.row([field(name), short(node), time(window.start_ms), time(window.end_ms), field(&window.status)]);
+        let by = window.reason.as_ref().map_or_else(|| "owner".into(), |reason| format!("operator: {}", field(reason)));
+        columns.row([field(name), short(node), time(window.start_ms), time(window.end_ms), field(&window.status), by]);
     }
     columns.text("no maintenance is planned")
 }
@@ -253,7 +290,12 @@ mod tests {
 
     #[test]
     fn the_end_of_active_windows_spares_the_planned_ones_of_other_nodes() {
-        let window = |start_ms, status: &'static str| MaintenanceWindow { start_ms, end_ms: 99, status: status.into() };
+        let window = |start_ms, status: &'static str| MaintenanceWindow {
+            start_ms,
+            end_ms: 99,
+            status: status.into(),
+            reason: None,
+        };
         let all = [window(1, "active"), window(50, "planned")];
         let ends = |all: &[MaintenanceWindow], start_ms| -> Vec<bool> {
             all.iter().map(|window| may_end(window, start_ms)).collect()

@@ -180,6 +180,12 @@ pub const MAINTENANCE_AHEAD_MS: u64 = 90 * 24 * HOUR_MS;
 /// Most stored maintenance windows of a member: enough for one a day, in the last period and as far ahead as possible.
 pub const MAINTENANCE_WINDOWS: usize = 128;
 
+/// Most active and planned windows that operators can give a member: enough for one a week, as far ahead as possible.
+pub const OPERATOR_WINDOWS: usize = 16;
+
+/// The longest window that an operator can declare at once. A longer one is probably a typing error.
+pub const OPERATOR_WINDOW_MS: u64 = 30 * 24 * HOUR_MS;
+
 /// Longest text of an objection or of its answer, counted like [`REASON_CHARS`]. Both are part of the state.
 pub const OBJECTION_CHARS: usize = 1_000;
 

@@ -15,6 +15,7 @@ use crate::machine::attachment::Attachment;
 use crate::members::list::apply::SyncSummary;
 use crate::members::outages::OutageRow;
 use crate::members::owner::OwnerChange;
+use crate::members::owner::maintenance::Window;
 use crate::members::owner::past::PastOwner;
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
@@ -101,6 +102,14 @@ pub enum Reply {
         /// Number of changed members or lines; for an accepted round, the number of members that were up.
         #[n(0)]
         count: u64,
+    },
+    /// An operator's maintenance window, and the number of members that did not have it already.
+    #[n(170)]
+    Maintenance {
+        #[n(0)]
+        count: u64,
+        #[n(1)]
+        window: Window,
     },
     /// A piece of a component was stored. The next piece must begin at offset `bytes`.
     #[n(6)]

@@ -320,6 +320,7 @@ impl State {
             labels: None,
             outages: self.has(Feature::Outages).then(|| Outages::of_new_member(now_ms).into()),
             restriction_changed_ms: None,
+            operator_windows: None,
         };
         self.members.insert(join.node, Member::new(profile));
     }

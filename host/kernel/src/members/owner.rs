@@ -27,6 +27,8 @@ pub mod past;
 
 use key::{KeyError, OwnerKey};
 use maintenance::Window;
+
+use crate::operator::maintenance::OperatorWindow;
 use objection::Objection;
 
 /// See [`Command::Owner`](crate::Command::Owner).
@@ -264,13 +266,17 @@ pub struct Retirement {
     pub paid: Points,
 }
 
-/// The effect of an owner's request, or of an operator's answer to it.
+/// The effect of an owner's request, or of an operator's decision in the owner's matters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OwnerChange {
     /// This window was declared.
     MaintenanceDeclared(Window),
     /// This window, as it was declared, was ended early or cancelled.
     MaintenanceEnded(Window),
+    /// An operator declared this window.
+    OperatorMaintenanceDeclared(OperatorWindow),
+    /// An operator ended or cancelled this window. The reason is that for the end.
+    OperatorMaintenanceEnded(OperatorWindow),
     /// The member was retired.
     Retired(Retirement),
     /// An objection was made or, if it has an answer, answered.
@@ -441,7 +447,10 @@ impl State {
                 self.meta.key_replacements.get_or_insert_default().push((node, *new_key))
             }
             OwnerChange::PayoutAddressSet(address) => owner.payout_address.clone_from(address),
-            OwnerChange::OwnerSet(_) | OwnerChange::KeyReplaced { .. } => {}
+            OwnerChange::OwnerSet(_)
+            | OwnerChange::KeyReplaced { .. }
+            | OwnerChange::OperatorMaintenanceDeclared(_)
+            | OwnerChange::OperatorMaintenanceEnded(_) => {}
         }
         fx.store_profile(node, member);
 

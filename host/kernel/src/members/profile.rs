@@ -25,6 +25,8 @@ pub(crate) struct Summary {
     pub(crate) network_group: u32,
     pub(crate) version: ProtocolVersion,
     pub(crate) is_listed: bool,
+    /// When the last window of an operator ends, ms since 1970; 0 without one.
+    pub(crate) operator_windows_end_ms: u64,
     has_reason: bool,
     has_owner: bool,
     has_returned: bool,
@@ -40,6 +42,12 @@ impl SharedProfile {
             network_group: self.network_group,
             version: self.version,
             is_listed: self.list_entry.is_some(),
+            operator_windows_end_ms: self
+                .operator_windows
+                .iter()
+                .flatten()
+                .map(|it| it.window.end_ms)
+                .fold(0, u64::max),
             has_reason: !self.reason.is_empty(),
             has_owner: self.owner.is_some(),
             has_returned: self.returned_at.is_some(),

@@ -129,6 +129,9 @@ impl Operation {
 
             Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
             Self::BanNodes { .. } => (Operator, None, Enforced(Feature::GroupBans), Allowed, Kept, Nobody),
+            Self::AddMaintenance(_) | Self::LiftMaintenance { .. } => {
+                (Operator, None, Enforced(Feature::OperatorMaintenance), Allowed, Kept, Nobody)
+            }
             Self::LiftNodes(_) | Self::LiftPolicy { .. } => {
                 (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody)
             }
@@ -209,6 +212,16 @@ impl Operation {
     pub fn feature(&self) -> Feature {
         let (RequiredFeature::Enforced(feature) | RequiredFeature::Assumed(feature)) = self.properties().feature;
         feature
+    }
+
+    /// The members that a ban, a pardon or a change of maintenance names in a list; empty for other operations.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "the others have no such list")]
+    pub fn selected_nodes(&self) -> &[NodeId] {
+        match self {
+            Self::BanNodes { nodes, .. } | Self::LiftNodes(nodes) | Self::LiftMaintenance { nodes, .. } => nodes,
+            Self::AddMaintenance(request) => &request.nodes,
+            _ => &[],
+        }
     }
 
     /// The slot whose policies it changes.

@@ -291,7 +291,9 @@ impl ExcuseKind {
             }
             Self::Patience => "a service's first two failed checks can be the start or the end of an outage",
             Self::SuspectRound => "the round was suspect, so the supers may be the cause",
-            Self::Maintenance => "its owner had declared maintenance, which the default ban policy excuses",
+            Self::Maintenance => {
+                "its owner or an operator had declared maintenance, which the default ban policy excuses"
+            }
             Self::NeverPassed => {
                 "the node comes from a list and has never passed a check, so it has neither traffic nor pay"
             }

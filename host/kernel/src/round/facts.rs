@@ -10,7 +10,7 @@
 //! observation   circumstances                        condition
 //! no_answer     none                                 down
 //! no_answer     the super may have been cut off      doubtful
-//! no_answer     the owner had declared maintenance   maintenance
+//! no_answer     maintenance was declared             maintenance
 //! served        any                                  up
 //! ```
 //!
@@ -62,7 +62,7 @@ crate::named_enum! {
         /// It did not serve as far as the supers saw, but they may be the cause.
         #[n(2)]
         Doubtful = "doubtful",
-        /// It did not serve during maintenance that its owner had declared.
+        /// It did not serve during declared maintenance.
         #[n(3)]
         Maintenance = "maintenance",
         /// Nobody could look.

@@ -58,6 +58,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         labels: None,
         outages: None,
         restriction_changed_ms: None,
+        operator_windows: None,
     }
 }
 

@@ -113,6 +113,7 @@ fn reply_line(world: &World, reply: &Result<Reply, Rejection>) -> String {
             }
             text
         }
+        Ok(Reply::Maintenance { count, .. }) => format!("maintenance for {count}"),
         Ok(Reply::Cancelled { next, .. }) => format!("cancelled, the active policy decides round {next}"),
         Ok(Reply::Changed { count }) => format!("changed {count}"),
         Ok(Reply::Received { bytes }) => format!("received {bytes}"),

@@ -8,6 +8,7 @@ pub(crate) mod endpoints;
 pub mod labels;
 pub mod list;
 pub mod lists;
+pub(crate) mod maintenance;
 pub mod observations;
 pub(crate) mod order;
 pub(crate) mod overview;

@@ -82,6 +82,8 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Read: owners::maintenance::list),
     route!(Public: owners::maintenance::declare),
     route!(Public: owners::maintenance::end),
+    route!(Operator: nodes::maintenance::add),
+    route!(Operator: nodes::maintenance::lift),
     route!(Own: owners::maintenance::of_node),
     route!(Read: owners::objections::list),
     route!(Public: owners::objections::object),

@@ -75,6 +75,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/fields.js",
     "parts/form.js",
     "parts/health.js",
+    "parts/maintenance-actions.js",
     "parts/navigation.js",
     "parts/node-actions.js",
     "parts/node-folds.js",

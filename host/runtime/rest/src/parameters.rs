@@ -2,7 +2,7 @@
 //! never lets a change happen.
 
 use api::problem::{Code, Problem};
-use api::request::{BanBody, CompensateBody, LiftBody, RemoveAbsentBody};
+use api::request::{AddMaintenanceBody, BanBody, CompensateBody, LiftBody, LiftMaintenanceBody, RemoveAbsentBody};
 use api::view::{ClosePayoutBody, LabelTableBody, ReturnPayoutBody, SyncListBody};
 use axum::extract::{FromRequest, FromRequestParts as _, Query, Request};
 use axum::http::{Method, Uri};
@@ -117,6 +117,8 @@ macro_rules! has_dry_run {
 }
 
 has_dry_run!(
+    AddMaintenanceBody,
+    LiftMaintenanceBody,
     BanBody,
     ClosePayoutBody,
     CompensateBody,

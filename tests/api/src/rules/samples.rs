@@ -22,6 +22,9 @@ pub async fn rig() -> Rig {
         rig.send::<MaintenancePayload>(&[n], window).await.ok();
     }
 
+    let window = json!({ "node": id(2), "start_ms": start_ms + 1_000, "duration_ms": 600_000, "reason": "new disks" });
+    rig.operate("POST", "/v1/maintenance/add", &window).await.ok();
+
     for down in [[1], [3], [1], [4]] {
         rig.settle(&down).await;
     }
@@ -100,6 +103,7 @@ pub fn secret(name: &str) -> String {
 pub async fn samples(rig: &Rig) -> Vec<Sample> {
     let rows = json!({ "rows": [{ "id": "berlin", "url": "https://mirror.example.org/" }] });
     let mirror = rig.operate("PUT", "/v1/lists/others", &rows).await.ok()["changes"][0]["node"].clone();
+    let planned = rig.read(&format!("/v1/nodes/{}/maintenance", id(2))).await["windows"][1]["start_ms"].clone();
     let about = Sample::new;
     let plain = |operation, body| about(operation, id(2), body);
     let why = || json!({ "reason": "asked" });
@@ -107,6 +111,8 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
     vec![
         plain("ban", json!({ "node": id(6), "rounds": 3, "reason": "asked" })),
         plain("lift", json!({ "node": id(6), "reason": "back" })),
+        plain("add_maintenance", json!({ "node": id(6), "duration_ms": 600_000, "reason": "new disks" })),
+        plain("lift_maintenance", json!({ "node": id(2), "start_ms": planned, "reason": "postponed" })),
         plain("compensate", json!({ "lines": [{ "node": id(2), "points": 5, "round": 2 }], "reason": "ours" })),
         plain("class", json!({ "class": 2 })),
         plain("set_labels", json!({ "labels": { "rack": "1" } })),

@@ -7,6 +7,7 @@ use kernel::base::envelope::{
 use kernel::members::labels::table::LabelTable;
 use kernel::members::owner::OwnerAction;
 use kernel::operator::config_file::FileReading;
+use kernel::operator::maintenance::{WindowEnd, WindowRequest};
 use kernel::operator::names::OperatorRole;
 use kernel::operator::page::PageChange;
 use kernel::points::address::PayoutAddress;
@@ -192,6 +193,12 @@ fn operations() -> Vec<Kind> {
         AcceptRound: All => Operation::AcceptRound,
         AcceptMoves: Few => Operation::AcceptMoves(Slot::Ban),
 
+        AddMaintenance: Few => add_maintenance(n),
+        LiftMaintenance: Few => {
+            n.decide(add_maintenance(n))?;
+            Operation::LiftMaintenance { nodes: vec![n.follower(), n.listed()], start_ms: None }
+        },
+
         SetClass: Few => set_class(n),
         SetLabels: Few => Operation::SetLabels { node: n.listed(), labels: vec![("country".into(), "DE".into())] },
         SetLabelTable: Few => {
@@ -304,6 +311,11 @@ fn operations() -> Vec<Kind> {
 
 fn set_class(n: &Network) -> Operation {
     Operation::SetClass { node: n.follower(), class: 1 }
+}
+
+fn add_maintenance(n: &Network) -> Operation {
+    let nodes = vec![n.follower(), n.listed()];
+    Operation::AddMaintenance(WindowRequest { nodes, start_ms: None, end: WindowEnd::After(3_600_000) })
 }
 
 fn maintenance(n: &Network) -> Result<Command> {

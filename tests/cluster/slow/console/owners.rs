@@ -38,6 +38,32 @@ fn console_leads_owners_from_a_warning_to_a_payout() {
     new_screens_fit_a_phone(&mut tab, &site.api);
 }
 
+#[test]
+fn an_operator_declares_and_ends_maintenance_on_the_page_of_a_node() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, ONLY_WARNINGS);
+    let _process = site.start();
+    let _followers = start_followers(&site, folder.path(), 1);
+
+    tab.open(&site.api, "nodes/f-1");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+    tab.click("button", "Declare maintenance…");
+    tab.fill("[name=length]", "2");
+    tab.press("Enter", "\r");
+    tab.confirm("out of the pool", MARKUP);
+    tab.see(".notice.info q", MARKUP);
+    tab.see("button", "End maintenance…");
+
+    tab.use_phone();
+    tab.see_without_overflow(&site.api, "maintenance", "[data-label=By]", MARKUP);
+    tab.see_without_overflow(&site.api, "nodes/f-1", "button", "End maintenance…");
+    tab.click("button", "End maintenance…");
+    tab.confirm(MARKUP, "done");
+    tab.wait_for("!document.querySelector('.notice.info q')");
+}
+
 /// Runs a command as the owner does: with nothing but the node's config.
 fn run_as_owner(follower: &Site, arguments: &[&str]) {
     follower.run_ok(&[arguments, &["--config", "node.toml"]].concat());

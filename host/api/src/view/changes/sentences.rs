@@ -40,6 +40,14 @@ impl Sentence {
 
             S::Ban(node, until) => nodes("ban", format!("banned {node} through round {until}")),
             S::BanSeveral { members, until } => nodes("ban", format!("banned {members} nodes through round {until}")),
+            S::Maintenance(node, Some(_)) => nodes("maintenance", format!("declared maintenance for {node} {to}")),
+            S::Maintenance(node, None) => nodes("maintenance", format!("ended the maintenance of {node}")),
+            S::MaintenanceOfSeveral(count, Some(_)) => {
+                nodes("maintenance", format!("declared maintenance for {count} nodes {to}"))
+            }
+            S::MaintenanceOfSeveral(count, None) => {
+                nodes("maintenance", format!("ended the maintenance of {count} nodes"))
+            }
             S::LiftOne(node) => nodes("lift", format!("restored the good standing of {node}")),
             S::LiftSeveral => nodes("lift", format!("lifted bans and suspensions: {to}")),
             S::LiftByPolicy => nodes("lift", format!("lifted the bans and suspensions {from}: {to}")),

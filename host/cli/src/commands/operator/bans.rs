@@ -1,7 +1,5 @@
 //! `bans`: shows, adds and lifts bans.
 
-mod selection;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::request::{BanBody, LiftBody};
@@ -19,10 +17,10 @@ use commands::options::values::time_ms;
 use commands::text::{Columns, duration_text, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
-use selection::{Keys, Selection};
 use serde_json::Value;
 
 use super::policy::find::find_policy;
+use super::selection::{self, Keys, Selection};
 use super::units::{interval_ms, rounds_for, settled_round};
 
 /// Number of nodes that a cure names.
@@ -117,8 +115,8 @@ fn bans_text(answer: &view::Bans) -> String {
 
 /// Ban nodes
 ///
-/// All are banned, or none. A node that is banned already gets the new end, even if that is earlier. For several nodes
-/// or a label, the command shows the nodes, and asks first.
+/// All are banned, or none. A node that is banned already gets the new end, even if that is earlier. For several nodes,
+/// a list or a label, the command shows the nodes, and asks first.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward bans add follower-3 follower-4 --for 1h --reason \"asked to leave\"
@@ -149,7 +147,8 @@ impl BanAdd {
 
         let length = self.duration.map_or_else(|| pluralize(&rounds, "round", "rounds"), duration_text);
         let question = |nodes: &str| format!("Ban {nodes} for {length}?");
-        let Keys { node, nodes } = self.selection.confirm(&api, self.connection.output, question).await?;
+        let Keys { node, nodes } =
+            self.selection.confirm(&api, self.connection.output, selection::Bans::Change, question).await?;
 
         let dry_run = self.selection.dry_run;
         let body = BanBody { node, nodes, rounds, reason: self.reason, dry_run };
@@ -176,7 +175,7 @@ impl BanAdd {
 /// Lift the bans of nodes, or all bans and suspensions of a policy since a round
 ///
 /// The nodes return to good standing, and their strikes and ban policy memory are cleared. Banned nodes return when
-/// they next connect to a super, and those from a list when the round ends. For several nodes or a label, the command
+/// they next connect to a super, and those from a list when the round ends. For several nodes, a list or a label, the command
 /// shows the nodes, and asks first.
 #[derive(Debug, Args)]
 #[command(
@@ -190,11 +189,11 @@ pub struct BanLift {
     #[command(flatten)]
     selection: Selection,
     /// Lift the decisions of this policy: its digest, at least 8 digits of it, or a name, which means the one staged last
-    #[arg(long, value_name = "DIGEST", requires = "since", conflicts_with_all = ["nodes", "label"])]
+    #[arg(long, value_name = "DIGEST", requires = "since", conflicts_with_all = ["nodes", "label", "list"])]
     policy: Option<String>,
     /// Lift decisions from this round or time on, or those of the last minutes, hours or days, such as 2h
     #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start)]
-    #[arg(requires = "policy", conflicts_with_all = ["nodes", "label"])]
+    #[arg(requires = "policy", conflicts_with_all = ["nodes", "label", "list"])]
     since: Option<Start>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason)]
@@ -225,7 +224,7 @@ impl BanLift {
             Some(policy) => (Keys::default(), Some(resolve_policy(&api, policy).await?)),
             None => {
                 let question = |nodes: &str| format!("Give {nodes} a good standing, and clear their strikes?");
-                (self.selection.confirm(&api, self.connection.output, question).await?, None)
+                (self.selection.confirm(&api, self.connection.output, selection::Bans::Change, question).await?, None)
             }
         };
         let since = match self.since {

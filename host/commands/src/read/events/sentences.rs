@@ -201,6 +201,7 @@ fn owner(event: &OwnerEvent) -> Option<String> {
         OwnerEventKind::Maintenance => {
             format!("has maintenance from {} to {}", time(event.start_ms), time(event.end_ms))
         }
+        OwnerEventKind::MaintenanceEnded if event.reason.is_some() => "no longer has an operator's maintenance".into(),
         OwnerEventKind::MaintenanceEnded => "has ended its maintenance".into(),
         OwnerEventKind::Retired => "is retired".into(),
         OwnerEventKind::OwnerSet => format!("has the owner {}", short(&event.owner)),

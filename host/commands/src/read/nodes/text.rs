@@ -227,7 +227,9 @@ fn rare_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
     );
 
     if let Some(window) = &detail.maintenance {
-        rows.push(("maintenance", format!("{} to {}", time(window.start_ms), time(window.end_ms))));
+        let reason = window.reason.as_ref().map(|reason| format!(", by an operator: {}", field(reason)));
+        let text = format!("{} to {}{}", time(window.start_ms), time(window.end_ms), reason.unwrap_or_default());
+        rows.push(("maintenance", text));
     }
     if let Some(objection) = &detail.objection {
         rows.push(("objection", format!("{}; see `pingward objections {}`", objection.status, short(&node.node))));

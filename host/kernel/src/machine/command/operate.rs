@@ -13,6 +13,7 @@ use crate::members::labels::table::LabelTable;
 use crate::members::list::apply::ListSync;
 use crate::members::list::sync::ListChange;
 use crate::operator::config_file::FileReading;
+use crate::operator::maintenance::WindowRequest;
 use crate::operator::names::OperatorRole;
 use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
@@ -148,6 +149,18 @@ pub enum Operation {
         nodes: Vec<NodeId>,
         #[n(1)]
         rounds: u64,
+    },
+    /// Declares a [maintenance](crate::operator::maintenance) window for all of some members, or for none.
+    #[n(170)]
+    AddMaintenance(#[n(0)] WindowRequest),
+    /// Ends or cancels the windows that operators have declared for members.
+    #[n(171)]
+    LiftMaintenance {
+        #[n(0)]
+        nodes: Vec<NodeId>,
+        /// The start of the windows, ms since 1970; `None` means those that are active or start within a round.
+        #[n(1)]
+        start_ms: Option<u64>,
     },
     /// Restores members to good standing; clears their strikes and the ban policy's memory of them.
     #[n(3)]

@@ -382,6 +382,8 @@ features! {
     CombinedChecks = 13,
     /// Followers get time to adapt to shorter rounds. See [`shortening`](crate::round::shortening).
     RoundLengthGrace = 13,
+    /// Operators can declare [`maintenance`](crate::operator::maintenance).
+    OperatorMaintenance = 13,
     /// A slot saves several memories, a schema can [add to](crate::policies::layout) another, and a restore returns the reward policy's memory with the points.
     SharedMemory = 13,
     /// Reports and the state have the [`certificate`](crate::checks::certificate) of a service that will soon expire.

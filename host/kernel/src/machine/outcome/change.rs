@@ -6,6 +6,7 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
+use crate::members::owner::maintenance::Window;
 use crate::policies::EMERGENCY;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
@@ -110,6 +111,12 @@ pub enum ChangeSubject {
         #[n(1)]
         until: RoundId,
     },
+    /// An operator declared this window for a member. Without a window, an operator ended its maintenance.
+    #[n(170)]
+    Maintenance(#[n(0)] NodeId, #[n(1)] Option<Window>),
+    /// The same for a number of members.
+    #[n(171)]
+    MaintenanceOfSeveral(#[n(0)] u64, #[n(1)] Option<Window>),
     #[n(4)]
     LiftOne(#[n(0)] NodeId),
     #[n(5)]
@@ -271,6 +278,8 @@ impl fmt::Display for ChangeSubject {
             Self::Ban(node, _) | Self::Removal(node) => write!(f, "member {node}"),
             Self::BanSeveral { members, .. } => write!(f, "bans of members ({members})"),
             Self::LiftOne(_) | Self::LiftSeveral | Self::LiftByPolicy => f.write_str("bans lifted"),
+            Self::Maintenance(node, _) => write!(f, "maintenance of {node}"),
+            Self::MaintenanceOfSeveral(members, _) => write!(f, "maintenance of members ({members})"),
             Self::Objection(node) => write!(f, "objection of {node}"),
             Self::RemovalOfAbsent(_) => f.write_str("members"),
             Self::Class(node) => write!(f, "class of {node}"),

@@ -1,13 +1,16 @@
 //! Planned maintenance: windows within a quota, in which policies see the flag `maintenance`. Policies decide whether
-//! the flag excuses a miss. See `protocol.md#maintenance`.
+//! the flag excuses a miss. [Operators](crate::operator::maintenance) declare windows too. See `protocol.md#maintenance`.
 
+use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::format::format_utc;
 use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
 use crate::members::Member;
-use crate::{Meta, Settings, State};
+use crate::{Meta, NodeId, Settings, State};
 
 /// A period of maintenance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -27,7 +30,12 @@ impl Window {
         times.any(|time_ms| (self.start_ms..self.end_ms).contains(&time_ms))
     }
 
-    fn overlap_ms(self, from_ms: u64, to_ms: u64) -> u64 {
+    /// Its start and its end, for people.
+    pub(crate) fn describe(self) -> String {
+        format!("from {} to {}", format_utc(self.start_ms), format_utc(self.end_ms))
+    }
+
+    pub(crate) fn overlap_ms(self, from_ms: u64, to_ms: u64) -> u64 {
         self.end_ms.min(to_ms).saturating_sub(self.start_ms.max(from_ms))
     }
 }
@@ -71,6 +79,24 @@ pub enum MaintenanceError {
     /// There is no such window, or it is over.
     #[n(5)]
     NoWindow,
+    /// An operator's window is too long.
+    #[n(6)]
+    TooLong {
+        #[n(0)]
+        max_ms: u64,
+    },
+    /// An operator's window does not end after its start.
+    #[n(7)]
+    EndsBeforeStart {
+        #[n(0)]
+        start_ms: u64,
+    },
+    /// This member has [the most](crate::base::limits::OPERATOR_WINDOWS) windows that operators can declare.
+    #[n(8)]
+    TooManyOfOperators(#[n(0)] NodeId),
+    /// None of the members has such a window of an operator.
+    #[n(9)]
+    NoOperatorWindow,
 }
 
 impl Settings {
@@ -81,19 +107,49 @@ impl Settings {
 }
 
 impl Member {
-    /// The member's stored maintenance windows, in ascending order.
+    /// The stored windows of the member's owner, in ascending order.
     pub fn windows(&self) -> &[Window] {
         self.profile.owner().map_or(&[], |owner| &owner.windows)
+    }
+
+    /// The windows of the owner and of operators, in ascending order of start. Only those of operators have a reason.
+    pub fn all_windows(&self) -> Vec<(Window, Option<&str>)> {
+        let of_operators = self.operator_windows().iter().map(|it| (it.window, Some(it.reason.as_str())));
+        let mut all: Vec<_> = self.windows().iter().map(|window| (*window, None)).chain(of_operators).collect();
+        all.sort_by_key(|(window, _)| window.start_ms);
+        all
     }
 }
 
 impl State {
     /// Whether a member has maintenance between the start of the first unsettled round and `until_ms`.
     pub fn is_in_maintenance(&self, member: &Member, until_ms: u64) -> bool {
-        let meta = &self.meta;
-        let windows = member.windows();
-        !windows.is_empty()
-            && covers_round(windows, &meta.settings, (meta.settled_ms, until_ms), meta.possible_offsets_ms())
+        let of_owner = member.windows();
+        let operators_end_ms = member.profile.summary().operator_windows_end_ms;
+        if of_owner.is_empty() && operators_end_ms == 0 {
+            return false;
+        }
+
+        self.meta.possible_offsets_ms().any(|offset_ms| {
+            let from_ms = self.unsettled_since_ms().saturating_add_signed(offset_ms);
+            let until_ms = until_ms.saturating_add_signed(offset_ms);
+            let covers = |window: &Window| window.end_ms > from_ms && window.start_ms < until_ms;
+
+            let next = of_owner.get(of_owner.partition_point(|window| window.end_ms <= from_ms));
+            // The cached end spares each round a look at the profiles whose windows are over.
+            next.is_some_and(covers)
+                || operators_end_ms > from_ms && member.operator_windows().iter().any(|it| covers(&it.window))
+        })
+    }
+
+    /// The start of the first unsettled round. It opens up to one ping timeout before the round before it is settled.
+    fn unsettled_since_ms(&self) -> u64 {
+        self.meta.settled_ms.saturating_sub(self.meta.settings.timeout_ms())
+    }
+
+    /// A window that ends by this time covers no further round, by any of the [possible times](Meta::possible_offsets_ms).
+    pub(crate) fn earliest_unsettled_ms(&self) -> u64 {
+        quota_time_ms(&self.meta, self.unsettled_since_ms())
     }
 
     /// Whether a member has maintenance within the next `rounds` unsettled rounds. Its silence is then no evidence of a
@@ -101,22 +157,6 @@ impl State {
     pub fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
         self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
     }
-}
-
-/// Whether a window overlaps the time from the start of the round after the settlement at `settled_ms` until `until_ms`,
-/// by any of the [possible times](Meta::possible_offsets_ms).
-fn covers_round(
-    windows: &[Window],
-    settings: &Settings,
-    (settled_ms, until_ms): (u64, u64),
-    mut offsets_ms: impl Iterator<Item = i64>,
-) -> bool {
-    offsets_ms.any(|offset_ms| {
-        // A round opens up to one ping timeout before the round before it is settled.
-        let from_ms = settled_ms.saturating_sub(settings.timeout_ms()).saturating_add_signed(offset_ms);
-        let next = windows.get(windows.partition_point(|window| window.end_ms <= from_ms));
-        next.is_some_and(|window| window.start_ms < until_ms.saturating_add_signed(offset_ms))
-    })
 }
 
 /// The earliest time that a super's clock shows while no majority agrees with the cluster's time; else `now_ms`.
@@ -148,6 +188,23 @@ pub fn available_ms(windows: &[Window], start_ms: u64, quota_ms: u64) -> u64 {
     limits.fold(quota_ms, u64::min)
 }
 
+/// One round from now. It is a whole second, because people name a window by the start that they see.
+pub(crate) fn default_start_ms(now_ms: u64, meta: &Meta) -> u64 {
+    now_ms.saturating_add(meta.settings.interval_ms).div_ceil(1_000).saturating_mul(1_000)
+}
+
+/// The start of a new window. It is at least a round ahead, so it cannot change a round that the policies are judging.
+pub(crate) fn check_start(start_ms: Option<u64>, now_ms: u64, meta: &Meta) -> Result<u64, MaintenanceError> {
+    let earliest_ms = earliest_clock_ms(meta, now_ms).saturating_add(meta.settings.interval_ms);
+    let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
+
+    let start_ms = start_ms.unwrap_or_else(|| default_start_ms(now_ms, meta));
+    if !(earliest_ms..=latest_ms).contains(&start_ms) {
+        return Err(MaintenanceError::Start { earliest_ms, latest_ms });
+    }
+    Ok(start_ms)
+}
+
 /// Checks a new window against the member's other windows.
 pub(super) fn plan(
     windows: &[Window],
@@ -159,15 +216,7 @@ pub(super) fn plan(
     let settings = &meta.settings;
     let windows = counted(windows, quota_time_ms(meta, now_ms));
 
-    let earliest_ms = earliest_clock_ms(meta, now_ms).saturating_add(settings.interval_ms);
-    let latest_ms = now_ms.saturating_add(MAINTENANCE_AHEAD_MS);
-    // A whole second, because people name a window by the start that they see.
-    let next_round_ms = now_ms.saturating_add(settings.interval_ms);
-    let start_ms = start_ms.unwrap_or_else(|| next_round_ms.div_ceil(1_000).saturating_mul(1_000));
-    if !(earliest_ms..=latest_ms).contains(&start_ms) {
-        return Err(MaintenanceError::Start { earliest_ms, latest_ms });
-    }
-
+    let start_ms = check_start(start_ms, now_ms, meta)?;
     if duration_ms < settings.interval_ms {
         return Err(MaintenanceError::TooShort { min_ms: settings.interval_ms });
     }

@@ -244,6 +244,7 @@ impl Comparison<'_> {
             service,
             list_entry,
             labels,
+            operator_windows,
             // The node sends these with its next hello.
             name: _,
             version: _,
@@ -274,6 +275,10 @@ impl Comparison<'_> {
         }
         if *list_entry != now.profile.list_entry {
             self.lose(Subject::Lists, node, "sync its list again");
+        }
+        if *operator_windows != now.profile.operator_windows {
+            let count = then.operator_windows().len();
+            self.lose(Subject::Maintenance, node, pluralize(&count, "window of an operator", "windows of operators"));
         }
         if *labels != now.profile.labels {
             self.lose(Subject::Labels, node, labels.clone().unwrap_or_default().to_string());

@@ -414,6 +414,9 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
         if member.windows() != then.windows() {
             steps.push(Recovery::Maintenance(node, then.windows().into()));
         }
+        if member.operator_windows() != then.operator_windows() {
+            steps.push(Recovery::OperatorMaintenance(node, then.operator_windows().into()));
+        }
         if member.profile.class != then.profile.class {
             steps.push(Recovery::Class(node, then.profile.class));
         }

@@ -23,6 +23,7 @@ use crate::members::owner::key::OwnerKey;
 use crate::members::owner::maintenance::Window;
 use crate::members::owner::{OwnerChange, OwnerData, Retirement};
 use crate::members::{Absence, Hot, LastClaim};
+use crate::operator::maintenance::OperatorWindow;
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::compensate::{PaidKey, PaidLine};
@@ -132,6 +133,9 @@ pub enum Recovery {
     MemoryLayouts(#[n(0)] Box<MemoryLayouts>),
     #[n(33)]
     MemoryBlock(#[n(0)] MemoryBlock),
+    /// All windows that operators have declared for a member.
+    #[n(34)]
+    OperatorMaintenance(#[n(0)] NodeId, #[n(1)] Vec<OperatorWindow>),
 }
 
 /// The claims of a member since the backup, as one.
@@ -224,6 +228,9 @@ impl State {
             Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
             Recovery::Maintenance(node, windows) => {
                 return self.change_owner_data(*node, |data| data.windows.clone_from(windows), fx);
+            }
+            Recovery::OperatorMaintenance(node, windows) => {
+                return self.has(Feature::OperatorMaintenance) && self.set_operator_windows(*node, windows.clone(), fx);
             }
             Recovery::Retirement(node, retirement) => {
                 return self.change_owner_data(*node, |data| data.retirement = Some(retirement.clone()), fx);

@@ -60,9 +60,14 @@ impl Filter {
     /// The operation behind a change of many members, if the query is about a node. The change log has their number,
     /// and only the operation names them all.
     fn read_operation(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
-        use ChangeSubject::{BanSeveral, LabelTable, LiftSeveral};
+        use ChangeSubject::{BanSeveral, LabelTable, LiftSeveral, MaintenanceOfSeveral};
 
-        if self.keys.is_none() || !matches!(change.about(), Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral)) {
+        if self.keys.is_none()
+            || !matches!(
+                change.about(),
+                Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral | MaintenanceOfSeveral(..))
+            )
+        {
             return Ok(None);
         }
         Ok(store.entry(change.index)?.as_ref().and_then(Command::operation).cloned())
@@ -72,11 +77,10 @@ impl Filter {
     fn search_operation(&self, operation: &Operation) -> (usize, Option<String>) {
         if let Operation::SetLabelTable(table) = operation {
             (table.rows.len(), self.values_in(table).map(|values| format!("this node: {values}")))
-        } else if let Operation::BanNodes { nodes, .. } | Operation::LiftNodes(nodes) = operation {
+        } else {
+            let nodes = operation.selected_nodes();
             let is_named = self.all_keys.iter().any(|key| nodes.contains(key));
             (nodes.len(), is_named.then(|| "this node is one of them".into()))
-        } else {
-            (0, None)
         }
     }
 

@@ -161,6 +161,10 @@ pub(super) fn operators_decision(explanation: &Explanation) -> Option<Advice> {
 }
 
 pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice {
+    if explanation.now.maintenance.as_ref().is_some_and(|window| window.is_by_operator()) {
+        let text = "The node must be up when the window ends. Only an operator can end this window early.";
+        return step("maintenance", text, None);
+    }
     linked(step("maintenance", cure, signed("maintenance end", explanation)), "maintenance")
 }
 

@@ -67,7 +67,9 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     }
 
     text.extend(now.maintenance.as_ref().map(|window| {
-        let start = Sentence::from("Its owner has declared maintenance from ").time(window.start_ms);
+        let author = if window.is_by_operator() { "An operator" } else { "Its owner" };
+        let reason = window.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+        let start = Sentence::from(format!("{author} has declared maintenance{reason} from ")).time(window.start_ms);
         start.text(" to ").time(window.end_ms).text(".")
     }));
     text.extend(now.held.as_ref().map(|held| {

@@ -53,7 +53,11 @@ pub async fn bans(
 }
 
 /// The nodes of the field `node` or `nodes`; `None` unless a request has exactly one of the two.
-async fn named_nodes(app: &App, node: Option<&str>, nodes: Option<&[String]>) -> Result<Option<Vec<NodeId>>, Problem> {
+pub(super) async fn named_nodes(
+    app: &App,
+    node: Option<&str>,
+    nodes: Option<&[String]>,
+) -> Result<Option<Vec<NodeId>>, Problem> {
     match (node, nodes) {
         (Some(node), None) => find_nodes(app, Origin::Body("node"), &[node]).await.map(Some),
         (None, Some(nodes)) if !nodes.is_empty() => {

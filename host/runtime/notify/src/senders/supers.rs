@@ -202,16 +202,23 @@ fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subjec
 }
 
 fn about_owner(event: &OwnerEvent, subject: Subject<'_>) -> Option<Notification> {
+    let reason = event.reason.as_deref();
     let maintenance = |verb: &str, plural| {
         let start = format_utc(event.start_ms?);
         let end = format_utc(event.end_ms?);
         let window = format!("from {start} to {end}");
-        let notification = subject.notification(Kind::Maintenance, &format!("{verb} maintenance {window}"), None);
+        let notification = subject.notification(Kind::Maintenance, &format!("{verb} maintenance {window}"), reason);
         Some(notification.in_plural(plural, &window))
     };
 
-    let reason = event.reason.as_deref();
     match OwnerEventKind::parse(&event.what)? {
+        // Only the maintenance of operators has a reason.
+        OwnerEventKind::Maintenance if reason.is_some() => {
+            maintenance("has an operator's", "have an operator's maintenance")
+        }
+        OwnerEventKind::MaintenanceEnded if reason.is_some() => {
+            maintenance("no longer has an operator's", "no longer have an operator's maintenance")
+        }
         OwnerEventKind::Maintenance => maintenance("has declared", "have declared maintenance"),
         OwnerEventKind::MaintenanceEnded => maintenance("has ended its", "have ended their maintenance"),
         OwnerEventKind::Retired => Some(subject.retired(reason)),

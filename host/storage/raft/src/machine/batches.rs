@@ -36,13 +36,13 @@ pub(super) struct EntryBatch {
 }
 
 impl EntryBatch {
-    /// Whether it has an operation that can change all members of a list, a table, a payout or a ban.
+    /// Whether it has an operation that can change all members of a list, a table, a payout or a selection.
     fn has_bulk_operation(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
             let EntryPayload::Normal(command) = &entry.payload else { return false };
             let Some(operation) = command.operation() else { return false };
             matches!(operation, Operation::SyncList(_) | Operation::SetLabelTable(_) | Operation::ReturnPayout { .. })
-                || matches!(operation, Operation::BanNodes { nodes, .. } | Operation::LiftNodes(nodes) if nodes.len() > 1)
+                || operation.selected_nodes().len() > 1
         })
     }
 

@@ -65,8 +65,11 @@ impl Recovery {
             Self::Wallet(key, points) => Difference::applied(Subject::Wallets, key, "its balance").with_points(*points),
             Self::Maintenance(node, windows) => {
                 let next = windows.iter().find(|window| window.end_ms > now_ms);
-                let describe = |it: &Window| format!("from {} to {}", format_utc(it.start_ms), format_utc(it.end_ms));
-                Difference::applied(Subject::Maintenance, node, next.map(describe).unwrap_or_default())
+                Difference::applied(Subject::Maintenance, node, next.copied().map(Window::describe).unwrap_or_default())
+            }
+            Self::OperatorMaintenance(node, windows) => {
+                let next = windows.iter().map(|it| it.window).find(|window| window.end_ms > now_ms);
+                Difference::applied(Subject::Maintenance, node, next.map(Window::describe).unwrap_or_default())
             }
             Self::Retirement(node, _) => Difference::applied(Subject::Retirements, node, ""),
             Self::Class(node, class) => Difference::applied(Subject::Classes, node, format!("class {class}")),

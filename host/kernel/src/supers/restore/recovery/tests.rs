@@ -5,6 +5,7 @@ use crate::base::envelope::{
 use crate::base::limits::STORED_QUEUES;
 use crate::members::admission::{AdmissionError, Terms};
 use crate::members::owner::key::KeyError;
+use crate::operator::maintenance::{WindowEnd, WindowRequest};
 use crate::operator::names::OperatorRole;
 use crate::points::payout::PayoutError;
 use crate::points::payout::tests::{close, with_address};
@@ -145,6 +146,25 @@ fn protections_and_payouts_that_followed_the_backup_are_applied_again() {
     assert_eq!(joined_later.paid_out(), later.state.members[&id(3)].paid_out());
     assert_eq!(world.findings(false), [(Subject::Settings, 1)]);
     assert_eq!(close(&mut world, "march").1, rows);
+}
+
+#[test]
+fn the_maintenance_of_operators_returns_from_a_backup_and_from_a_later_state() {
+    let add = |key| {
+        let request = WindowRequest { nodes: vec![id(key)], start_ms: None, end: WindowEnd::After(3_600_000) };
+        Operation::AddMaintenance(request)
+    };
+    let mut world = World::with_keys(&[1, 2, 3]);
+    world.operate("before", add(1)).reply.unwrap();
+    world.operate("cancelled later", add(3)).reply.unwrap();
+
+    let mut later = world.clone();
+    later.operate("after", add(2)).reply.unwrap();
+    later.operate("done", Operation::LiftMaintenance { nodes: vec![id(3)], start_ms: None }).reply.unwrap();
+
+    world.restore_backup(9, Some(&later));
+    assert_eq!([1, 2, 3].map(|key| world.state.members[&id(key)].operator_windows().len()), [1, 1, 0]);
+    assert!(world.findings(true).contains(&(Subject::Maintenance, 2)));
 }
 
 #[test]

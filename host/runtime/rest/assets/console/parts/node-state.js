@@ -28,5 +28,5 @@ export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {
 export const maintenanceNotice = (window) =>
   window &&
   window.status !== "over" &&
-  html`<${Notice} tone="info"
+  html`<${Notice} tone="info" quote=${window.reason} hint=${window.reason && "An operator has declared this window."}
     title="${window.status === "active" ? "In maintenance" : "Maintenance is planned"} from ${time(window.start_ms)} to ${time(window.end_ms)}" />`;

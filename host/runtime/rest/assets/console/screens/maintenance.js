@@ -1,4 +1,4 @@
-// The maintenance that owners have declared.
+// The maintenance that owners and operators have declared.
 
 import { html } from "../vendor/preact.js";
 import { count, duration, time } from "../lib/format.js";
@@ -12,6 +12,7 @@ const COLUMNS = {
   From: (window) => time(window.start_ms),
   To: (window) => time(window.end_ms),
   Length: (window) => duration(window.end_ms - window.start_ms),
+  By: ({ reason }) => (reason ? html`An operator: <q>${reason}</q>` : "The owner"),
 };
 
 export default function Maintenance() {
@@ -24,7 +25,7 @@ export default function Maintenance() {
     "End early": code("pingward maintenance end --config node.toml"),
   };
   const none = total ? "This page has no entries." : "No maintenance is declared.";
-  return html`<${Page} title="Maintenance" about="The current or next break of each node, as its owner has declared it.">
+  return html`<${Page} title="Maintenance" about="The current or next break of each node, as its owner or an operator has declared it.">
     <${Card} title=${total ? `${count(total, "node")} with maintenance` : "Declared maintenance"}>
       <${Loaded} from=${page}>${() => html`<${Table} rows=${page.rows} columns=${COLUMNS} rowKey=${({ node }) => node} none=${none} />`}<//>
       ${page.pager}

@@ -14,6 +14,7 @@ import { checkNotice } from "../parts/checks.js";
 import { NodeDays, nodeDays, useDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Advice, explainButton, useExplanation } from "../parts/explanation.js";
+import { MaintenanceButtons } from "../parts/maintenance-actions.js";
 import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { LatestRounds, useRounds } from "../parts/node-rounds.js";
@@ -183,6 +184,7 @@ export default function Node({ status, item, query }) {
   const actions = isMember && [
     html`<${MyNodesButton} key="mine" node=${node} />`,
     !hasLeft(node) && ["banned", "suspended"].includes(node.standing) && actionButton(liftBan(node), "primary"),
+    !hasLeft(node) && html`<${MaintenanceButtons} key="maintenance" node=${node} />`,
     !hasLeft(node) && standingOf(node) !== "banned" && actionButton(ban(node)),
     actionButton(node.expelled ? readmit(node.node) : expel(node)),
   ];

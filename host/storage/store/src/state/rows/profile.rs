@@ -119,6 +119,7 @@ mod tests {
             labels: None,
             outages: None,
             restriction_changed_ms: None,
+            operator_windows: None,
         }
     }
 

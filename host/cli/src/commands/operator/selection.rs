@@ -1,4 +1,4 @@
-//! The nodes that `bans add` and `bans lift` change, and the preview of that change.
+//! The nodes that a command about bans or maintenance changes, and the preview of that change.
 
 use std::collections::BTreeSet;
 
@@ -22,8 +22,11 @@ const STANDINGS: [&str; 5] = ["banned", "suspended", "warned", "probation", "goo
 #[derive(Debug, Args)]
 pub(super) struct Selection {
     /// The nodes: each one's key, at least 8 digits of it, or its name
-    #[arg(value_name = "NODE", required_unless_present = "label", conflicts_with = "label")]
+    #[arg(value_name = "NODE", required_unless_present_any = ["label", "list"], conflicts_with_all = ["label", "list"])]
     nodes: Vec<String>,
+    /// Select all nodes of this list; with --label, only those that have the label
+    #[arg(long, value_name = "NAME")]
+    list: Option<String>,
     /// Select all nodes with this label, as `pingward nodes` does; if you repeat the option, all must match
     #[arg(long, value_name = "KEY=VALUE")]
     label: Vec<LabelFilter>,
@@ -32,6 +35,13 @@ pub(super) struct Selection {
     pub dry_run: bool,
     #[command(flatten)]
     confirm: ConfirmOptions,
+}
+
+/// What a command does to the bans of the nodes. A preview warns before it replaces those by operators.
+#[derive(Clone, Copy)]
+pub(super) enum Bans {
+    Change,
+    Stay,
 }
 
 /// The selected nodes, as the fields of a request.
@@ -52,6 +62,7 @@ impl Selection {
         &self,
         api: &ApiClient,
         output: OutputOptions,
+        bans: Bans,
         question: impl FnOnce(&str) -> String,
     ) -> Result<Keys, Failure> {
         if let Some(name) = self.only_name() {
@@ -59,7 +70,10 @@ impl Selection {
         }
 
         let nodes = self.find(api).await?;
-        let by_operators = bans_by_operators(api, &nodes).await?;
+        let by_operators = match bans {
+            Bans::Change => bans_by_operators(api, &nodes).await?,
+            Bans::Stay => Vec::new(),
+        };
         let preview = preview_text(&nodes) + &operators_text(&by_operators);
         if self.dry_run {
             output.explain(&preview)?;
@@ -76,17 +90,22 @@ impl Selection {
 
     async fn find(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
         let label = LabelFilter::parameter(&self.label);
-        let nodes = if label.is_some() {
-            let list = List::new(api, "/v1/nodes", "nodes").with(&query_parameters(&[("label", &label)]));
+        let nodes = if label.is_some() || self.list.is_some() {
+            let list = List::new(api, "/v1/nodes", "nodes")
+                .with(&query_parameters(&[("label", &label), ("list", &self.list)]));
             list.read_all::<NodeView>().await?.0
         } else {
             resolve::nodes(api, &self.nodes).await?
         };
 
         if nodes.is_empty() {
-            let labels: Vec<String> = self.label.iter().map(ToString::to_string).collect();
-            let message = format!("no node has the label {}", labels.join(" and "));
-            return Err(Failure::new(message, "`pingward nodes NODE` shows the labels of a node"));
+            let labels = self.label.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
+            let message = match &self.list {
+                None => format!("no node has the label {labels}"),
+                Some(list) if labels.is_empty() => format!("no node is on the list {}", field(list)),
+                Some(list) => format!("no node of the list {} has the label {labels}", field(list)),
+            };
+            return Err(Failure::new(message, "`pingward nodes NODE` shows the list and the labels of a node"));
         }
         if nodes.len() > SELECTED_NODES {
             let message =

@@ -1,0 +1,231 @@
+//! Maintenance that operators declare. A window has the effects of [an owner's](crate::members::owner::maintenance), but
+//! uses no quota, and may overlap any other window. See `protocol.md#maintenance`.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::base::limits::{OPERATOR_WINDOW_MS, OPERATOR_WINDOWS};
+use crate::members::Member;
+use crate::members::owner::OwnerChange;
+use crate::members::owner::maintenance::{self, MaintenanceError, Window};
+use crate::operator::operate::Decision;
+use crate::{ChangeSubject, ClusterEvent, Effects, NodeId, Rejection, Reply, State};
+
+#[cfg(test)]
+mod tests;
+
+/// A window that an operator has declared for a member.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct OperatorWindow {
+    #[n(0)]
+    pub window: Window,
+    #[n(1)]
+    pub reason: String,
+}
+
+/// When a requested window ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum WindowEnd {
+    /// At this time, ms since 1970.
+    #[n(0)]
+    At(#[n(0)] u64),
+    /// This long after its start, ms.
+    #[n(1)]
+    After(#[n(0)] u64),
+}
+
+/// An operator's request for a window.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct WindowRequest {
+    #[n(0)]
+    pub nodes: Vec<NodeId>,
+    /// In ms since 1970; `None` means one round from now.
+    #[n(1)]
+    pub start_ms: Option<u64>,
+    #[n(2)]
+    pub end: WindowEnd,
+}
+
+/// The members that a decision changes, each with all its windows after the change.
+pub type ChangedWindows = Vec<(NodeId, Vec<OperatorWindow>)>;
+
+impl Member {
+    /// The stored windows of operators, in ascending order of start.
+    pub fn operator_windows(&self) -> &[OperatorWindow] {
+        self.profile.operator_windows.as_deref().unwrap_or_default()
+    }
+}
+
+impl State {
+    /// The window of a request, and its effect. Previews call this too.
+    pub fn plan_maintenance(
+        &self,
+        request: &WindowRequest,
+        reason: &str,
+        now_ms: u64,
+    ) -> Result<(Window, ChangedWindows), Rejection> {
+        let nodes = self.select_members(&request.nodes)?;
+        let window = self.requested_window(request, now_ms).map_err(Rejection::Maintenance)?;
+
+        let mut changed = Vec::new();
+        for (node, member) in nodes.iter().filter_map(|node| Some((*node, self.members.get(node)?))) {
+            let before = self.windows_in_use(member);
+            let after = with_window(&before, window, reason);
+            if after.len() > OPERATOR_WINDOWS {
+                return Err(Rejection::Maintenance(MaintenanceError::TooManyOfOperators(node)));
+            }
+            if after != before {
+                changed.push((node, after));
+            }
+        }
+        Ok((window, changed))
+    }
+
+    fn requested_window(&self, request: &WindowRequest, now_ms: u64) -> Result<Window, MaintenanceError> {
+        let start_ms = maintenance::check_start(request.start_ms, now_ms, &self.meta)?;
+        let duration_ms = match request.end {
+            WindowEnd::At(end_ms) => end_ms.saturating_sub(start_ms),
+            WindowEnd::After(duration_ms) => duration_ms,
+        };
+
+        let min_ms = self.meta.settings.interval_ms;
+        if duration_ms == 0 {
+            return Err(MaintenanceError::EndsBeforeStart { start_ms });
+        }
+        if duration_ms < min_ms {
+            return Err(MaintenanceError::TooShort { min_ms });
+        }
+        if duration_ms > OPERATOR_WINDOW_MS {
+            return Err(MaintenanceError::TooLong { max_ms: OPERATOR_WINDOW_MS });
+        }
+        Ok(Window { start_ms, end_ms: start_ms.saturating_add(duration_ms) })
+    }
+
+    /// The operators' windows that can still cover a round. They use no quota, so nothing needs the earlier ones.
+    fn windows_in_use(&self, member: &Member) -> Vec<OperatorWindow> {
+        let from_ms = self.earliest_unsettled_ms();
+        member.operator_windows().iter().filter(|it| it.window.end_ms > from_ms).cloned().collect()
+    }
+
+    pub(crate) fn add_maintenance(
+        &mut self,
+        request: &WindowRequest,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let Decision { reason, now_ms, .. } = decision;
+        let (window, changed) = self.plan_maintenance(request, reason, now_ms)?;
+
+        let count = changed.len() as u64;
+        log_change(&changed, Some(window), decision, fx);
+        for (node, windows) in changed {
+            self.set_operator_windows(node, windows, fx);
+            let change = OwnerChange::OperatorMaintenanceDeclared(OperatorWindow { window, reason: reason.into() });
+            fx.events.push(ClusterEvent::Owner { node, now_ms, change });
+        }
+        Ok(Reply::Maintenance { count, window })
+    }
+
+    /// The effect of ending the windows with this start, or else the current ones. Previews call this too.
+    pub fn plan_maintenance_end(
+        &self,
+        nodes: &[NodeId],
+        start_ms: Option<u64>,
+        now_ms: u64,
+    ) -> Result<ChangedWindows, Rejection> {
+        let mut changed = Vec::new();
+        for node in self.select_members(nodes)? {
+            let Some(member) = self.members.get(&node) else { continue };
+            let before = self.windows_in_use(member);
+
+            let mut after = before.clone();
+            for it in after.iter_mut().filter(|it| self.is_to_end(it.window, start_ms, now_ms)) {
+                it.window.end_ms = now_ms;
+            }
+            after.retain(|it| it.window.start_ms < it.window.end_ms);
+
+            if after != before {
+                changed.push((node, after));
+            }
+        }
+
+        if changed.is_empty() { Err(Rejection::Maintenance(MaintenanceError::NoOperatorWindow)) } else { Ok(changed) }
+    }
+
+    /// Without a start, a window that was just declared for now ends too. Later ones stay, so that a repeated command
+    /// does not cancel next week's window.
+    fn is_to_end(&self, window: Window, start_ms: Option<u64>, now_ms: u64) -> bool {
+        let is_named = match start_ms {
+            Some(start_ms) => window.start_ms == start_ms,
+            None => window.start_ms <= maintenance::default_start_ms(now_ms, &self.meta),
+        };
+        is_named && window.end_ms > now_ms
+    }
+
+    pub(crate) fn lift_maintenance(
+        &mut self,
+        nodes: &[NodeId],
+        start_ms: Option<u64>,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let now_ms = decision.now_ms;
+        let changed = self.plan_maintenance_end(nodes, start_ms, now_ms)?;
+
+        let count = changed.len() as u64;
+        log_change(&changed, None, decision, fx);
+        for (node, windows) in changed {
+            let before = self.members.get(&node).map(Member::operator_windows).unwrap_or_default();
+            for ended in before.iter().filter(|it| self.is_to_end(it.window, start_ms, now_ms)) {
+                let ended = OperatorWindow { window: ended.window, reason: decision.reason.into() };
+                let change = OwnerChange::OperatorMaintenanceEnded(ended);
+                fx.events.push(ClusterEvent::Owner { node, now_ms, change });
+            }
+            self.set_operator_windows(node, windows, fx);
+        }
+        Ok(Reply::Changed { count })
+    }
+
+    /// Returns whether the node is a member.
+    pub(crate) fn set_operator_windows(
+        &mut self,
+        node: NodeId,
+        windows: Vec<OperatorWindow>,
+        fx: &mut Effects,
+    ) -> bool {
+        let Some(member) = self.members.get_mut(&node) else { return false };
+        member.profile.operator_windows = Some(windows).filter(|windows| !windows.is_empty());
+        fx.store_profile(node, member);
+        true
+    }
+}
+
+/// Adds a window. It absorbs those with the same reason that it overlaps, so a repeated command adds no second one.
+fn with_window(windows: &[OperatorWindow], new: Window, reason: &str) -> Vec<OperatorWindow> {
+    let mut window = new;
+    let mut all = Vec::new();
+    for other in windows {
+        if other.reason == reason && other.window.overlap_ms(new.start_ms, new.end_ms) > 0 {
+            window.start_ms = window.start_ms.min(other.window.start_ms);
+            window.end_ms = window.end_ms.max(other.window.end_ms);
+        } else {
+            all.push(other.clone());
+        }
+    }
+
+    all.push(OperatorWindow { window, reason: reason.into() });
+    all.sort_by(|a, b| (a.window.start_ms, &a.reason).cmp(&(b.window.start_ms, &b.reason)));
+    all
+}
+
+/// Writes one line for all members. `declared` is `None` for an end.
+fn log_change(changed: &ChangedWindows, declared: Option<Window>, decision: Decision<'_>, fx: &mut Effects) {
+    let subject = match changed.as_slice() {
+        [] => return,
+        [(node, _)] => ChangeSubject::Maintenance(*node, declared),
+        several => ChangeSubject::MaintenanceOfSeveral(several.len() as u64, declared),
+    };
+    decision.log_change(subject, String::new(), declared.map_or_else(|| "ended".into(), Window::describe), fx);
+}

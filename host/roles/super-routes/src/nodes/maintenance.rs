@@ -1,0 +1,99 @@
+//! Maintenance that operators declare and end. [`crate::owners::maintenance`] lists it together with that of owners.
+
+use api::problem::{Code, Problem};
+use api::request::{AddMaintenanceBody, LiftMaintenanceBody};
+use api::view::{Changed, MaintenanceAdded};
+use axum::extract::State;
+use axum::http::StatusCode;
+use kernel::State as Cluster;
+use kernel::members::owner::maintenance::Window;
+use kernel::operator::maintenance::{WindowEnd, WindowRequest};
+use kernel::{Feature, NodeId, Operation, Rejection, Reply};
+use rest::input::COMPENSATION_BYTES;
+use rest::parameters::{DryRunQuery, PreviewBody};
+
+use super::bans::named_nodes;
+use crate::App;
+use crate::conditions::ChangeAuthor;
+use crate::operate::{apply_change, propose_operation, require_members, require_text, unexpected_reply};
+use crate::response::{ChangeResponse, Freshness};
+
+/// The members of the field `node` or `nodes`.
+async fn members(
+    app: &App,
+    by: &ChangeAuthor,
+    node: Option<&str>,
+    nodes: Option<&[String]>,
+) -> Result<Vec<NodeId>, Problem> {
+    let nodes = named_nodes(app, node, nodes).await?;
+    let nodes = nodes.ok_or_else(|| Problem::new(Code::BadJson, "name either `node` or `nodes`"))?;
+    require_members(app, by.key, nodes.clone()).await?;
+    Ok(nodes)
+}
+
+/// Declares a maintenance window for one member or several, as an operator.
+///
+/// The window has the effects of an owner's window. It uses no quota, may overlap other windows, and only an operator
+/// can end it. If it overlaps an operator's window with the same reason, the two become one.
+#[utoipa::path(post, path = "/v1/maintenance/add", operation_id = "add_maintenance", tag = "operator",
+    params(DryRunQuery), request_body = AddMaintenanceBody,
+    responses((status = 200, body = MaintenanceAdded), (status = 400, description = "bad_window"),
+        (status = 409, description = "maintenance_quota")))]
+pub async fn add(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PreviewBody(body): PreviewBody<AddMaintenanceBody, COMPENSATION_BYTES>,
+) -> Result<ChangeResponse<MaintenanceAdded>, Problem> {
+    let end = match (body.end_ms, body.duration_ms) {
+        (Some(end_ms), None) => WindowEnd::At(end_ms),
+        (None, Some(duration_ms)) => WindowEnd::After(duration_ms),
+        _ => return Err(Problem::new(Code::BadJson, "name either `end_ms` or `duration_ms`")),
+    };
+    require_text("reason", &body.reason)?;
+    let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
+    let request = WindowRequest { nodes, start_ms: body.start_ms, end };
+
+    let (changed, Window { start_ms, end_ms }) = if body.dry_run {
+        app.require(Feature::OperatorMaintenance).await?;
+        let now_ms = app.part.group.now_ms();
+        let preview = move |state: &Cluster| -> Result<(u64, Window), Rejection> {
+            state.check_reason(&body.reason)?;
+            let (window, changed) = state.plan_maintenance(&request, &body.reason, now_ms)?;
+            Ok((changed.len() as u64, window))
+        };
+        app.read(Freshness::LOCAL, preview).await?.body?
+    } else {
+        let reply = propose_operation(&app, by, body.reason, Operation::AddMaintenance(request)).await?;
+        let Reply::Maintenance { count, window } = reply else { return Err(unexpected_reply(&reply)) };
+        (count, window)
+    };
+    Ok(ChangeResponse(StatusCode::OK, MaintenanceAdded { changed, start_ms, end_ms }))
+}
+
+/// Ends operators' maintenance windows early, or cancels planned ones.
+///
+/// The windows of owners stay. At least one of the members must have a window to end.
+#[utoipa::path(post, path = "/v1/maintenance/lift", operation_id = "lift_maintenance", tag = "operator",
+    params(DryRunQuery), request_body = LiftMaintenanceBody,
+    responses((status = 200, body = Changed), (status = 409, description = "no_window")))]
+pub async fn lift(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PreviewBody(body): PreviewBody<LiftMaintenanceBody, COMPENSATION_BYTES>,
+) -> Result<ChangeResponse<Changed>, Problem> {
+    require_text("reason", &body.reason)?;
+    let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
+    let start_ms = body.start_ms;
+    if !body.dry_run {
+        return apply_change(&app, by, body.reason, Operation::LiftMaintenance { nodes, start_ms }).await;
+    }
+
+    app.require(Feature::OperatorMaintenance).await?;
+    let now_ms = app.part.group.now_ms();
+    let preview = move |state: &Cluster| -> Result<u64, Rejection> {
+        state.check_reason(&body.reason)?;
+        Ok(state.plan_maintenance_end(&nodes, start_ms, now_ms)?.len() as u64)
+    };
+    let count = app.read(Freshness::LOCAL, preview).await?.body?;
+    Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))
+}
