@@ -381,12 +381,18 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
 
     let causes =
         WarningCause::ALL.into_iter().filter(|cause| own.warning_causes.iter().any(|name| name == cause.name()));
-    let warning = own.warning.map(check_super_text).transpose()?.map(|text| Warning { text, causes: causes.collect() });
+    let warning = own.warning.map(check_super_text).transpose()?.map(|text| Warning {
+        text,
+        causes: causes.collect(),
+        certificate: None,
+    });
+    let certificate = own.certificate_warning.map(check_super_text).transpose()?;
+    let certificate = certificate.map(|text| Warning::about_certificate(own.certificate_until_ms, text));
 
     Ok(FollowerStatus {
         status,
         until_ms: own.until_ms,
-        warning,
+        warning: Warning::join([warning, certificate]),
         checks: own.checks.map(checks::read_own).transpose()?,
         state: own.state.map(|own| state::read_state(*own)).transpose()?.map(Box::new),
         maintenance: own.maintenance.map(|pb::MaintenanceWindow { start_ms, end_ms }| Window { start_ms, end_ms }),
@@ -399,6 +405,11 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         Presence::Up => pb::Presence::Up,
         Presence::Down => pb::Presence::Down,
     };
+
+    // Followers of 0.13.0 drop a cause that they do not know, and then miss the next warning.
+    let certificate = own.warning.as_ref().and_then(|warning| warning.certificate.clone());
+    let warning = own.warning.and_then(Warning::without_certificate);
+
     pb::Own {
         round: own.status.round.0,
         presence: presence.into(),
@@ -408,8 +419,10 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         wallet: own.status.wallet.0,
         until_round: own.status.until.map(|round| round.0),
         until_ms: own.until_ms,
-        warning: own.warning.as_ref().map(|warning| sanitize_text(&warning.text)),
-        warning_causes: own.warning.iter().flat_map(|warning| &warning.causes).map(ToString::to_string).collect(),
+        warning: warning.as_ref().map(|warning| sanitize_text(&warning.text)),
+        warning_causes: warning.iter().flat_map(|warning| &warning.causes).map(ToString::to_string).collect(),
+        certificate_warning: certificate.as_ref().map(|certificate| sanitize_text(&certificate.text)),
+        certificate_until_ms: certificate.map_or(0, |certificate| certificate.until_ms),
         checks: own.checks.map(checks::write_own),
         state: own.state.map(|own| Box::new(state::write_state(&own))),
         maintenance: own.maintenance.map(|Window { start_ms, end_ms }| pb::MaintenanceWindow { start_ms, end_ms }),

@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
     Process, Site, Website, find_leader, get, if_present, program, request, start_group_with, try_get, until,
-    wait_for_rounds,
+    wait_for_rounds, wait_until_paid_again,
 };
 use kernel::base::format::format_utc;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
@@ -35,7 +35,7 @@ fn create_authority(file: &Path) -> Authority {
 /// Replaces a server's certificate. Returns its end, as people read it.
 fn issue(authority: &Authority, file: &Path, days: u32, days_left: u32) -> String {
     let until = Duration::from_secs(UNIX_EPOCH.elapsed().unwrap().as_secs()) + DAY * days_left;
-    let mut params = CertificateParams::new(["127.0.0.1".into()]).unwrap();
+    let mut params = CertificateParams::new(["127.0.0.1".into(), "own.example".into()]).unwrap();
     params.not_after = date_time_ymd(1970, 1, 1) + until;
     params.not_before = params.not_after - DAY * days;
 
@@ -120,12 +120,32 @@ fn a_certificate_is_reported_once_across_a_change_of_leader_and_cleared_by_its_r
     assert_eq!(node(&supers[leader], "long")["warning"], warning);
     wait_for_pool(other);
 
+    // A follower's own hook gets the warning too, and the follower is paid meanwhile.
+    issue(&authority, &file("own.pem"), 90, 12);
+    let server = Website::fixed("200 OK", "").with_certificate_in(&file("own.pem"));
+    let port = server.start(Ipv4Addr::LOCALHOST).address.port();
+    let follower = Site::of_follower(folder.path(), "own", other);
+    follower.add_config(&format!(
+        "[service]\nport = {port}\ntls = true\nname = \"own.example\"\n\
+         [notify]\nkinds = [\"warning\", \"cleared\"]\ncommand = [\"tee\", \"-a\", \"../followed\"]\n"
+    ));
+    let _follower = follower.start();
+    assert_eq!(heard(&file("followed"), 1), ["warning own"]);
+    wait_until_paid_again(&other.api, "own");
+
+    // Another certificate that needs renewal is news.
+    issue(&authority, &file("own.pem"), 90, 13);
+    assert_eq!(heard(&file("followed"), 2), ["warning own"; 2]);
+    assert_eq!(heard(&file("heard"), 4), ["warning long", "warning short", "warning own", "warning own"]);
+
     issue(&authority, &file("long"), 90, 90);
     issue(&authority, &file("short"), 6, 6);
-    let mut all = heard(&file("heard"), 4);
-    all[2..].sort_unstable();
-    assert_eq!(all, ["warning long", "warning short", "cleared long", "cleared short"]);
+    issue(&authority, &file("own.pem"), 90, 90);
+    let mut ends = heard(&file("heard"), 7).split_off(4);
+    ends.sort_unstable();
+    assert_eq!(ends, ["cleared long", "cleared own", "cleared short"]);
     assert_eq!(heard(&file("watched"), 2), ["warning long", "cleared long"]);
+    assert_eq!(heard(&file("followed"), 3), ["warning own", "warning own", "cleared own"]);
     wait_for_metric(other, 0);
     assert_no_strike(&other.api, "long", ..);
 }

@@ -84,6 +84,8 @@ pub struct NodeDetail {
     #[serde(default)]
     #[schema(required = true)]
     pub warning_causes: Vec<Cow<'static, str>>,
+    /// The end of the certificate that the warning names, ms since 1970; null if it names none.
+    pub certificate_until_ms: Option<u64>,
     /// `ip:port` of another machine that was rejected for using the same key; `hidden` if the client may not see
     /// addresses. Otherwise null.
     pub same_key: Option<String>,
@@ -163,6 +165,7 @@ impl NodeDetail {
                 .flat_map(|warning| &warning.causes)
                 .map(|cause| cause.name().into())
                 .collect(),
+            certificate_until_ms: warning.as_ref().and_then(Warning::certificate_until_ms),
             warning: warning.map(|warning| warning.text),
             same_key: observation
                 .same_key

@@ -1,7 +1,7 @@
 //! When the end of a certificate or a token is near enough for an alert or a warning.
 
 /// How long before the end an alert begins, at most.
-const NOTICE_MS: u64 = 14 * 24 * 3_600_000;
+pub(crate) const NOTICE_MS: u64 = 14 * 24 * 3_600_000;
 /// Programs renew a certificate after two thirds of its life. With a short life, an alert must not come before that.
 const LIFE_DIVISOR: u64 = 5;
 

@@ -1,7 +1,8 @@
 //! The warning about a certificate that will soon expire. It changes no pay, strike or place in the pool.
 //!
 //! The state has what each super saw last, and a super reports only a difference from that. So a warning that lasts adds
-//! nothing to the history, even if the supers reach different servers.
+//! nothing to the history, even if the supers reach different servers. A super that reaches them in turn keeps to the
+//! older certificate for a while.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,19 +11,24 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::report::CheckReport;
-use super::result::{CheckOutcome, HostReason};
+use super::result::{CheckOutcome, HostReason, Verdict};
 use super::visit::Conclusion;
 use crate::base::format::format_utc;
 use crate::base::limits::REPORT_ADDRESSES;
+use crate::base::validity::NOTICE_MS;
 use crate::members::Member;
-use crate::members::warning::{Warning, WarningCause};
+use crate::members::warning::Warning;
 use crate::round::Indexed;
-use crate::{NodeId, Seat, State};
+use crate::{NodeId, RoundId, Seat, State};
 
-/// A warning ends after this many rounds with a pass and without the certificate.
+/// A warning ends after this many rounds that show the service without the certificate.
 const CLEAR_ROUNDS: u8 = 6;
 /// The same if the certificate may still be in use. A load balancer can hide an old server for many rounds.
 const DOUBTFUL_CLEAR_ROUNDS: u8 = 60;
+/// After a certificate has come back, a super reports no renewal for this many rounds.
+const HOLD_ROUNDS: u64 = 60;
+/// How far the clock of a super that reports a certificate may be from the cluster's time.
+const CLOCK_SLACK_MS: u64 = 3_600_000;
 
 /// Which certificate of a check expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -67,36 +73,75 @@ impl Expiry {
 pub enum CertificateChange {
     #[n(0)]
     Expiring(#[n(0)] Expiry),
-    /// The check has passed without such a certificate.
+    /// The check has got far enough to see such a certificate, and there was none.
     #[n(1)]
     Renewed,
+}
+
+impl CertificateChange {
+    /// Whether a check of the next round can find this. A handshake accepts no expired certificate.
+    pub(super) fn is_possible(self, state: &State) -> bool {
+        let Self::Expiring(expiry) = self else { return true };
+        let slack_ms = CLOCK_SLACK_MS.saturating_add(state.meta.settings.interval_ms);
+        let earliest_ms = state.meta.settled_ms.saturating_sub(slack_ms);
+        let latest_ms = state.meta.settled_ms.saturating_add(NOTICE_MS).saturating_add(slack_ms);
+        (earliest_ms..=latest_ms).contains(&expiry.until_ms)
+    }
+}
+
+/// What a super has reported last about a service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+struct Sighting {
+    #[n(0)]
+    seat: Seat,
+    /// `None` after a renewal.
+    #[n(1)]
+    expiry: Option<Expiry>,
+    /// The last round in which the super went back to a certificate that ends earlier.
+    #[n(2)]
+    returned_in: Option<RoundId>,
+}
+
+/// `None` stands for certificates that need no renewal.
+fn ends_earlier(one: Option<Expiry>, other: Option<Expiry>) -> bool {
+    one.is_some_and(|one| other.is_none_or(|other| one < other))
+}
+
+/// Whether the service replied, so that the check has seen its certificates.
+fn has_reply(verdict: Verdict) -> bool {
+    verdict.outcome == CheckOutcome::Passed || verdict.outcome == CheckOutcome::Failed && verdict.is_by_component()
 }
 
 /// Collects the changes that one super sees in one round.
 #[derive(Clone, Debug)]
 pub(super) struct CertificateChanges {
     /// For each position in the queue, what the state has for this super.
-    known: Vec<Option<Expiry>>,
+    known: Vec<Option<Sighting>>,
+    settled: RoundId,
     /// Ascending by position. Those beyond [`REPORT_ADDRESSES`] follow in later rounds.
     changes: Vec<Indexed<CertificateChange>>,
 }
 
 impl CertificateChanges {
     pub(super) fn new(state: &State, queue: &[NodeId], seat: Seat) -> Self {
-        let known = |node| state.members.get(node)?.expiring_certificate()?.seen_by(seat);
-        Self { known: queue.iter().map(known).collect(), changes: Vec::new() }
+        let known = |node| {
+            let sightings = &state.members.get(node)?.expiring_certificate()?.sightings;
+            sightings.iter().find(|sighting| sighting.seat == seat).copied()
+        };
+        Self { known: queue.iter().map(known).collect(), settled: state.meta.settled, changes: Vec::new() }
     }
 
     pub(super) fn add(&mut self, at: usize, conclusion: &Conclusion) {
-        if self.known.get(at).is_none_or(|known| *known == conclusion.expiry) {
+        let Some(known) = self.known.get(at) else { return };
+        let (expiry, returned_in) = known.map_or((None, None), |known| (known.expiry, known.returned_in));
+        let is_held = returned_in.is_some_and(|round| self.settled.0 < round.0.saturating_add(HOLD_ROUNDS));
+        let is_complete = conclusion.has_handshake || has_reply(conclusion.result.verdict);
+        let is_renewal = ends_earlier(expiry, conclusion.expiry) && is_complete && !is_held;
+        if !is_renewal && !ends_earlier(conclusion.expiry, expiry) {
             return;
         }
 
-        let value = match conclusion.expiry {
-            Some(expiry) => CertificateChange::Expiring(expiry),
-            None if conclusion.result.verdict.outcome == CheckOutcome::Passed => CertificateChange::Renewed,
-            None => return,
-        };
+        let value = conclusion.expiry.map_or(CertificateChange::Renewed, CertificateChange::Expiring);
         if self.changes.len() < REPORT_ADDRESSES
             && let Err(place) = self.changes.binary_search_by_key(&at, |change| change.index as usize)
         {
@@ -113,59 +158,76 @@ impl CertificateChanges {
 /// The stored warning about a service.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ExpiringCertificate {
-    /// The earliest in `seen`, or else the last one that it had.
+    /// The certificate that the warning names. One that ends later must wait until this one is gone.
     #[n(0)]
     expiry: Expiry,
-    /// The supers that have reported no renewal, in order of seat.
+    /// One for each super that has reported a certificate.
     #[n(1)]
-    seen: Vec<(Seat, Expiry)>,
-    /// Rounds with a pass since a super last saw the certificate.
+    sightings: Vec<Sighting>,
+    /// Rounds that have shown the service without the certificate, since a super last saw it.
     #[n(2)]
     clear_rounds: u8,
-    /// Whether the certificate came back after it seemed renewed.
-    #[n(3)]
-    has_returned: bool,
 }
 
 impl ExpiringCertificate {
-    fn seen_by(&self, seat: Seat) -> Option<Expiry> {
-        self.seen.iter().find(|(other, _)| *other == seat).map(|(_, expiry)| *expiry)
-    }
-
     /// The warning after a round, for the member at a position.
-    pub(super) fn after(before: Option<&Self>, checks: &CheckReport, at: usize) -> Option<Self> {
-        let mut seen = before.map(|before| before.seen.clone()).unwrap_or_default();
-        let mut is_confirmed = false;
+    pub(super) fn after(before: Option<&Self>, round: RoundId, checks: &CheckReport, at: usize) -> Option<Self> {
+        let mut sightings = before.map(|before| before.sightings.clone()).unwrap_or_default();
         for (seat, columns) in &checks.seats {
-            let Some(change) = columns.certificate(at) else { continue };
-            seen.retain(|(other, _)| other != seat);
-            if let CertificateChange::Expiring(expiry) = change {
-                seen.push((*seat, expiry));
-                is_confirmed = true;
+            let expiry = match columns.certificate(at) {
+                Some(CertificateChange::Expiring(expiry)) => Some(expiry),
+                Some(CertificateChange::Renewed) => None,
+                None => continue,
+            };
+            if let Some(known) = sightings.iter_mut().find(|known| known.seat == *seat) {
+                if ends_earlier(expiry, known.expiry) {
+                    known.returned_in = Some(round);
+                }
+                known.expiry = expiry;
+            } else if expiry.is_some() {
+                sightings.push(Sighting { seat: *seat, expiry, returned_in: None });
             }
         }
-        seen.sort_unstable();
 
-        let earliest = seen.iter().map(|(_, expiry)| *expiry).min();
-        let expiry = earliest.or(before.map(|before| before.expiry))?;
-        let mut clear_rounds = before.map_or(0, |before| before.clear_rounds);
-        let mut has_returned = before.is_some_and(|before| before.has_returned);
+        let Some(before) = before.filter(|before| !ends_earlier(Self::earliest(&sightings), Some(before.expiry)))
+        else {
+            return Self::begin(sightings);
+        };
+        Self { sightings, ..*before }.counted(checks, at)
+    }
 
-        // A super that passes and reports no change still sees the certificate.
-        is_confirmed |= seen.iter().filter_map(|(seat, _)| checks.result_of(*seat, at)).any(|result| {
-            result.verdict.outcome == CheckOutcome::Passed
-                || result.verdict.reason == HostReason::CertificateExpired.code()
-        });
+    fn earliest(sightings: &[Sighting]) -> Option<Expiry> {
+        sightings.iter().filter_map(|sighting| sighting.expiry).min()
+    }
+
+    fn begin(sightings: Vec<Sighting>) -> Option<Self> {
+        Some(Self { expiry: Self::earliest(&sightings)?, sightings, clear_rounds: 0 })
+    }
+
+    /// Counts a round towards the end of the warning, which then passes to the next certificate.
+    fn counted(mut self, checks: &CheckReport, at: usize) -> Option<Self> {
+        let expiry = Some(self.expiry);
+        let witnesses = || self.sightings.iter().filter(|sighting| sighting.expiry == expiry);
+        let has_witness = witnesses().next().is_some();
+
+        // A super that gets a reply and reports no change still sees the certificate.
+        let is_confirmed = witnesses()
+            .filter_map(|sighting| checks.result_of(sighting.seat, at))
+            .any(|result| has_reply(result.verdict) || result.verdict.reason == HostReason::CertificateExpired.code());
         if is_confirmed {
-            has_returned |= before.is_some_and(|before| before.seen.is_empty());
-            clear_rounds = 0;
-        } else if checks.outcome(at) == CheckOutcome::Passed {
-            clear_rounds = clear_rounds.saturating_add(1);
+            self.clear_rounds = 0;
+        } else if !has_witness || checks.by_seat(at).any(|(_, result)| has_reply(result.verdict)) {
+            self.clear_rounds = self.clear_rounds.saturating_add(1);
         }
 
         // A super that has stopped reports no renewal, and must not keep the warning for ever.
-        let limit = if seen.is_empty() && !has_returned { CLEAR_ROUNDS } else { DOUBTFUL_CLEAR_ROUNDS };
-        if clear_rounds >= limit { None } else { Some(Self { expiry, seen, clear_rounds, has_returned }) }
+        let has_returned = self.sightings.iter().any(|sighting| sighting.returned_in.is_some());
+        let limit = if has_witness || has_returned { DOUBTFUL_CLEAR_ROUNDS } else { CLEAR_ROUNDS };
+        if self.clear_rounds < limit {
+            return Some(self);
+        }
+        self.sightings.retain(|sighting| sighting.expiry != expiry);
+        Self::begin(self.sightings)
     }
 }
 
@@ -183,8 +245,8 @@ impl State {
     }
 
     pub(crate) fn certificate_warning(&self, node: &NodeId, member: &Member) -> Option<Warning> {
-        let text = self.certificate_expiry(node, member)?.text(self.meta.settled_ms);
-        Some(Warning::new(WarningCause::Certificate, text))
+        let expiry = self.certificate_expiry(node, member)?;
+        Some(Warning::about_certificate(expiry.until_ms, expiry.text(self.meta.settled_ms)))
     }
 }
 

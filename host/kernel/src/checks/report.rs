@@ -272,6 +272,10 @@ impl CheckReport {
             if !is_current || !state.has(Feature::CertificateWarnings) {
                 columns.certificates = None;
             }
+            if let Some(changes) = &mut columns.certificates {
+                changes.retain(|change| change.value.is_possible(state));
+            }
+            columns.certificates.take_if(|changes| changes.is_empty());
 
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());

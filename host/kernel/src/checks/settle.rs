@@ -17,7 +17,7 @@ use crate::policies::decide::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};
-use crate::{ClusterEvent, Effects, Feature, Mode, RoundRecord, SlotRecord, State};
+use crate::{ClusterEvent, Effects, Feature, Mode, RoundId, RoundRecord, SlotRecord, State};
 
 impl State {
     /// Call this before the seats and the queue change.
@@ -76,17 +76,21 @@ impl State {
 
         self.store_member_results(report, checks, &failures, fx);
         if self.has(Feature::CertificateWarnings) {
-            self.store_certificates(checks, fx);
+            self.store_certificates(report.round, checks, fx);
         }
     }
 
-    fn store_certificates(&mut self, checks: &CheckReport, fx: &mut Effects) {
+    fn store_certificates(&mut self, round: RoundId, checks: &CheckReport, fx: &mut Effects) {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             // The round may have opened before the endpoint changed.
-            let Some(data) = member.profile.service.as_mut().filter(|data| data.since < checks.base) else { continue };
-            let certificate = ExpiringCertificate::after(data.certificate.as_ref(), checks, at);
-            if data.certificate != certificate {
+            let Some(data) = member.profile.service.as_deref().filter(|data| data.since < checks.base) else {
+                continue;
+            };
+            let certificate = ExpiringCertificate::after(data.certificate.as_ref(), round, checks, at);
+            if data.certificate != certificate
+                && let Some(data) = &mut member.profile.service
+            {
                 data.certificate = certificate;
                 fx.store_profile(*node, member);
             }

@@ -106,6 +106,8 @@ pub struct Attempt {
     pub duration_us: u32,
     /// Of the verified certificates that need renewal, the one that ends first.
     pub expiry: Option<Expiry>,
+    /// Whether its last connection completed a TLS handshake.
+    pub has_handshake: bool,
 }
 
 /// A redirect that was followed.
@@ -139,6 +141,7 @@ impl From<Verdict> for Visit {
             redirects: Vec::new(),
             duration_us: 0,
             expiry: None,
+            has_handshake: false,
         };
         Self { attempts: [attempt].into(), lookup_us: 0, was_resolved: false }
     }
@@ -158,6 +161,8 @@ pub struct Conclusion {
     pub is_ipv6_silent: bool,
     /// The earliest of all addresses.
     pub expiry: Option<Expiry>,
+    /// Whether the last connection of the deciding attempt completed a TLS handshake.
+    pub has_handshake: bool,
 }
 
 impl Visit {
@@ -199,6 +204,7 @@ impl Visit {
                 conclusion.result = CheckResult { verdict, duration_us: attempt.duration_us };
                 conclusion.address = attempt.address;
                 conclusion.request = request;
+                conclusion.has_handshake = attempt.has_handshake;
             }
 
             let Some(address) = attempt.address else { continue };

@@ -1,5 +1,6 @@
 //! Warnings that a member receives with its standing.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -36,19 +37,50 @@ pub struct Warning {
     pub text: String,
     /// Empty if the super runs an older release.
     pub causes: Vec<WarningCause>,
+    /// The part about a certificate. Its text is the end of `text`.
+    pub certificate: Option<Box<CertificateWarning>>,
+}
+
+/// A warning about a certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CertificateWarning {
+    /// The certificate's end, ms since 1970. It tells one certificate from the next.
+    pub until_ms: u64,
+    pub text: String,
 }
 
 impl Warning {
     pub fn new(cause: WarningCause, text: String) -> Self {
-        Self { text, causes: Vec::from([cause]) }
+        Self { text, causes: Vec::from([cause]), certificate: None }
+    }
+
+    pub fn about_certificate(until_ms: u64, text: String) -> Self {
+        let certificate = Some(Box::new(CertificateWarning { until_ms, text: text.clone() }));
+        Self { certificate, ..Self::new(WarningCause::Certificate, text) }
     }
 
     /// All these warnings in one; `None` if there are none.
     pub fn join(warnings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
-        warnings.into_iter().flatten().reduce(|first, second| Self {
+        let mut warnings: Vec<_> = warnings.into_iter().flatten().collect();
+        warnings.sort_by_key(|warning| warning.certificate.is_some());
+        warnings.into_iter().reduce(|first, second| Self {
             text: format!("{}; {}", first.text, second.text),
             causes: [first.causes, second.causes].concat(),
+            certificate: second.certificate,
         })
+    }
+
+    /// The other problems; `None` if there are none.
+    pub fn without_certificate(mut self) -> Option<Self> {
+        if let Some(certificate) = self.certificate.take() {
+            self.text = self.text.strip_suffix(certificate.text.as_str())?.strip_suffix("; ")?.into();
+            self.causes.retain(|cause| *cause != WarningCause::Certificate);
+        }
+        Some(self)
+    }
+
+    pub fn certificate_until_ms(&self) -> Option<u64> {
+        Some(self.certificate.as_ref()?.until_ms)
     }
 }
 

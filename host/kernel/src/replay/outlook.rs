@@ -88,7 +88,11 @@ impl Outlook {
             if step.standing == Standing::Banned { WarningCause::Ban } else { WarningCause::Suspension }
         };
         let others = [self.held.map(|_| WarningCause::Hold), self.fails_check.then_some(WarningCause::FailedCheck)];
-        Some(Warning { text, causes: exclusions.map(cause).chain(others.into_iter().flatten()).collect() })
+        Some(Warning {
+            text,
+            causes: exclusions.map(cause).chain(others.into_iter().flatten()).collect(),
+            certificate: None,
+        })
     }
 
     /// The held standing, if the member does not reach it within the outlook.

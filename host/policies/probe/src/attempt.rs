@@ -47,6 +47,7 @@ impl Plan<'_> {
             is_reached: true,
             redirects: Vec::new(),
             expiry: None,
+            has_handshake: false,
         };
 
         let mut replies = vec![client.fetch(0, &self.first).await];
@@ -73,6 +74,7 @@ impl Plan<'_> {
             redirects: client.redirects,
             duration_us,
             expiry: client.expiry,
+            has_handshake: client.has_handshake,
         }
     }
 
@@ -99,6 +101,7 @@ struct Client<'a> {
     is_reached: bool,
     redirects: Vec<Redirect>,
     expiry: Option<Expiry>,
+    has_handshake: bool,
 }
 
 impl Client<'_> {
@@ -106,12 +109,15 @@ impl Client<'_> {
     async fn fetch(&mut self, request: usize, first: &Hop) -> Result<Reply, Verdict> {
         let mut hop = Cow::Borrowed(first);
         let mut addresses = vec![self.address];
+        self.has_handshake = false;
         loop {
             let mut reply = self.exchange(&hop, &addresses).await?;
             if !hop.redirects.apply_to(reply.status) {
                 return Ok(reply);
             }
 
+            // The target may have a certificate of its own.
+            self.has_handshake = false;
             let next = match hop.follow(&reply) {
                 Ok(next) => self.addresses_of(&next).await?.map(|found| (next, found)).ok_or(NotFollowed::Filtered),
                 Err(why) => Err(why),
@@ -163,6 +169,7 @@ impl Client<'_> {
                     Some(config) => {
                         let (stream, expiry) = Box::pin(tls::connect(config, &hop.endpoint, address.ip(), tcp)).await?;
                         self.note_expiry(hop, expiry);
+                        self.has_handshake = true;
                         Box::new(stream)
                     }
                     None => Box::new(tcp),

@@ -7,6 +7,7 @@ use api::view::{Cause, CauseKind, NodeState};
 use kernel::checks::result::CheckOutcome;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
+use kernel::members::warning::Warning;
 use kernel::round::Presence;
 use kernel::{NodeId, RoundId, Standing};
 use local::json_file::JsonFile;
@@ -216,6 +217,7 @@ pub async fn run(
             next.warning = report.warning.as_ref().map(|warning| warning.text.clone());
             next.warning_causes =
                 report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
+            next.certificate_until_ms = report.warning.as_ref().and_then(Warning::certificate_until_ms);
             if report.status.presence != Presence::Up {
                 next.keep_warning_of(&reported.condition);
             }

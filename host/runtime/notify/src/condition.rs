@@ -36,6 +36,8 @@ pub struct Condition {
     /// The names of what that warning is about; empty if an older release sent or stored it.
     #[serde(default)]
     pub warning_causes: Vec<Cow<'static, str>>,
+    /// The end of the certificate that the warning names, ms since 1970.
+    pub certificate_until_ms: Option<u64>,
     /// The code of the reason, if the warning is only that a check failed.
     check_reason: Option<u16>,
     /// Set while the node is offline, with what is known about the cause.
@@ -129,6 +131,7 @@ impl Condition {
             until_ms: detail.earliest_return,
             warning: warnings.reduce(|first, second| format!("{first}; {second}")),
             warning_causes: detail.warning_causes.iter().cloned().chain(check_cause).collect(),
+            certificate_until_ms: detail.certificate_until_ms,
             check_reason: check.and_then(|check| check.reason_code),
             offline,
             answer,
@@ -155,6 +158,7 @@ impl Condition {
         if !self.needs_attention() || is_only_certificate(&self.warning_causes) && before.needs_attention() {
             self.warning.clone_from(&before.warning);
             self.warning_causes.clone_from(&before.warning_causes);
+            self.certificate_until_ms = before.certificate_until_ms;
             self.check_reason = before.check_reason;
         }
     }
@@ -220,6 +224,11 @@ impl Condition {
             all.push(subject.standing(self.standing, self.reason.as_deref(), self.until_ms, self.cause.as_ref()));
         }
 
+        let had_other_problem = before.needs_attention() && !is_only_certificate(&before.warning_causes);
+        if had_other_problem && is_only_certificate(&self.warning_causes) {
+            all.push(subject.cleared_except_certificate());
+        }
+
         if let Some(warning) = &self.warning
             && self.has_new_warning(before)
         {
@@ -238,13 +247,16 @@ impl Condition {
         let cause = if is_early { self.cause.as_ref() } else { None };
 
         let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
-        let is_known =
-            |cause: &str| cause == WarningCause::Certificate.name() && has_certificate(&before.warning_causes);
+        let is_known = |cause: &str| cause == WarningCause::Certificate.name() && !self.has_new_certificate(before);
         if self.warning_causes.iter().all(|cause| is_failure(cause) || is_known(cause)) {
             subject.failure_warning(warning, cause)
         } else {
             subject.warning(warning, cause)
         }
+    }
+
+    fn has_new_certificate(&self, before: &Self) -> bool {
+        self.certificate_until_ms.is_some() && self.certificate_until_ms != before.certificate_until_ms
     }
 
     /// Whether the warning is about another problem than the one before it. A countdown changes its text in each round,
@@ -261,7 +273,7 @@ impl Condition {
         if self.warning_causes.is_empty() {
             return has_new_words(text, earlier);
         }
-        has_new_cause && !before.warning_causes.is_empty() || has_new_reason
+        has_new_cause && !before.warning_causes.is_empty() || has_new_reason || self.has_new_certificate(before)
     }
 }
 
@@ -338,6 +350,7 @@ mod tests {
     #[test]
     fn a_certificate_is_reported_once_and_neither_hides_nor_repeats_a_failure() {
         let mut condition = Condition::default();
+        let until_ms = std::cell::Cell::new(1);
         let mut update = |outcome: &'static str, presence: &'static str, causes: &[&'static str]| {
             let node = NodeView {
                 standing: Some("good".into()),
@@ -348,7 +361,8 @@ mod tests {
             };
             let warning = causes.first().map(|_| causes.join("; "));
             let warning_causes = causes.iter().map(|cause| (*cause).into()).collect();
-            let detail = NodeDetail { node, warning, warning_causes, ..NodeDetail::default() };
+            let certificate_until_ms = causes.contains(&"certificate").then_some(until_ms.get());
+            let detail = NodeDetail { node, warning, warning_causes, certificate_until_ms, ..NodeDetail::default() };
             let next = condition.updated(&detail, Duration::ZERO).unwrap();
             let changes = next.changes_since(&condition, Subject { node: NodeId([0; 32]), name: None, time_ms: 0 });
             condition = next;
@@ -358,9 +372,15 @@ mod tests {
         assert_eq!(update("passed", "up", &["certificate"]), [(Kind::Warning, false)]);
         assert_eq!(update("passed", "up", &["certificate", "no_points"]), []);
         assert_eq!(update("failed", "up", &["certificate"]), [(Kind::Warning, true)]);
+        assert_eq!(update("passed", "up", &["certificate"]), [(Kind::Cleared, false)]);
+        assert_eq!(update("failed", "up", &["certificate"]), [(Kind::Warning, true)]);
         assert_eq!(update("failed", "down", &["ban", "certificate"]), [(Kind::Warning, true)]);
         assert_eq!(update("unknown", "unknown", &["certificate"]), []);
         assert_eq!(update("failed", "down", &["ban", "certificate"]), []);
+        assert_eq!(update("passed", "up", &["certificate"]), [(Kind::Cleared, false)]);
+
+        until_ms.set(2);
+        assert_eq!(update("passed", "up", &["certificate"]), [(Kind::Warning, false)]);
         assert_eq!(update("passed", "up", &["certificate"]), []);
         assert_eq!(update("unknown", "unknown", &[]), [(Kind::Cleared, false)]);
     }

@@ -258,6 +258,12 @@ impl Subject<'_> {
             .in_plural("no longer need attention", "")
     }
 
+    /// Reports the end of all warnings but that about a certificate, which can last for days.
+    pub fn cleared_except_certificate(self) -> Notification {
+        let rest = "only the warning about a certificate remains";
+        self.notification(Kind::Cleared, "is fine again", Some(rest)).in_plural("are fine again", rest)
+    }
+
     /// Reports an operator's answer to the owner's objection.
     pub fn answer(self, status: &str, answer: Option<&str>) -> Notification {
         self.notification(Kind::Answer, &format!("had its objection {status}"), answer)

@@ -537,7 +537,7 @@ fn the_encoding_is_stable() {
             ToFollower::Status(FollowerStatus {
                 status,
                 until_ms: Some(10),
-                warning: Some(Warning { text: "w".into(), causes: Vec::new() }),
+                warning: Some(Warning { text: "w".into(), causes: Vec::new(), certificate: None }),
                 checks: None,
                 maintenance: None,
                 state: None,
@@ -550,5 +550,20 @@ fn the_encoding_is_stable() {
             hex,
             "{message:?}"
         );
+    }
+}
+
+#[test]
+fn a_certificate_changes_no_field_that_older_followers_read() {
+    let good = pb::Own { standing: pb::Standing::Good.into(), ..Default::default() };
+    let status = |warning| FollowerStatus { warning, ..read_status(good.clone(), key()).unwrap() };
+    let certificate = Warning::about_certificate(7, "it expires; renew it".into());
+
+    let others = [WarningCause::Ban, WarningCause::NoPoints].map(|cause| Some(Warning::new(cause, "a; b".into())));
+    for other in others.into_iter().chain([None]) {
+        let both = status(Warning::join([Some(certificate.clone()), other.clone()]));
+        let sent = write_status(both.clone());
+        assert_eq!(read_status(sent.clone(), key()).unwrap(), both);
+        assert_eq!(pb::Own { certificate_warning: None, certificate_until_ms: 0, ..sent }, write_status(status(other)));
     }
 }

@@ -485,6 +485,12 @@ pub struct Own {
     /// Absent = not reported.
     #[prost(message, optional, boxed, tag = "13")]
     pub state: ::core::option::Option<::prost::alloc::boxed::Box<OwnState>>,
+    /// The warning about a certificate of the node's service that will soon expire. It is no part of `warning`.
+    #[prost(string, optional, tag = "14")]
+    pub certificate_warning: ::core::option::Option<::prost::alloc::string::String>,
+    /// The end of that certificate, ms since 1970.
+    #[prost(uint64, tag = "15")]
+    pub certificate_until_ms: u64,
 }
 /// The node's state for people.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

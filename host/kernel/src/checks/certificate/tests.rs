@@ -2,10 +2,18 @@ use super::*;
 use crate::checks::service::Endpoint;
 use crate::checks::target::Targets;
 use crate::checks::tests::{NOT_FOUND, PASSED, checked};
+use crate::members::warning::WarningCause;
 use crate::scripts::world::{SimulatedRound, World, node};
 use crate::{FeatureLevel, Operation, SettingChange};
 
-const OLD: Expiry = Expiry { until_ms: 4_000_000_000_000, kind: CertificateKind::Server };
+const DAY_MS: u64 = 24 * 3_600_000;
+
+fn in_days(world: &World, days: u64) -> Expiry {
+    Expiry {
+        until_ms: world.state.members[&node("A")].profile.joined_ms + days * DAY_MS,
+        kind: CertificateKind::Server,
+    }
+}
 
 fn cluster() -> World {
     let mut world = World::with_checks("observe", "A");
@@ -13,22 +21,31 @@ fn cluster() -> World {
     world
 }
 
-/// Settles a round with one letter for each super. Its check passes with the `o`ld or a `n`ew certificate, `f`ails, finds
-/// it e`x`pired, or is `v`oid. Returns the number of changes in the reports.
+/// Settles a round with one letter for each super. Its check passes with the `o`ld, a `s`econd or a `n`ew certificate, gets
+/// 404 with the old (`O`) or the new one (`N`), ends after a `h`andshake with the new one, `f`ails before that, finds it
+/// e`x`pired, or is `v`oid. The digits are impossible ends. Returns the number of changes in the reports.
 fn settle(world: &mut World, seats: &str) -> usize {
     let mut partials = Vec::new();
     let mut changes = 0;
     for (letter, seat) in seats.chars().zip(0..) {
         let (verdict, expiry) = match letter {
-            'o' => (PASSED, Some(OLD)),
+            'o' => (PASSED, Some(in_days(world, 10))),
+            's' => (PASSED, Some(in_days(world, 12))),
+            '0' => (PASSED, Some(Expiry { until_ms: 0, kind: CertificateKind::Server })),
+            '9' => (PASSED, Some(in_days(world, 99))),
+            'O' => (NOT_FOUND, Some(in_days(world, 10))),
+            'N' => (NOT_FOUND, None),
             'n' => (PASSED, None),
-            'f' => (NOT_FOUND, None),
+            'f' | 'h' => (HostReason::Timeout.into(), None),
             'x' => (HostReason::CertificateExpired.into(), None),
             _ => (HostReason::Busy.into(), None),
         };
         let queue = &world.state.queue;
         let mut targets = Targets::of(&world.state, queue).with_certificates(&world.state, queue, Seat(seat));
-        targets.note_conclusion(0, &Conclusion { result: verdict.into(), expiry, ..Conclusion::default() });
+        targets.note_conclusion(
+            0,
+            &Conclusion { result: verdict.into(), expiry, has_handshake: letter == 'h', ..Conclusion::default() },
+        );
 
         let mut partial = checked(seat, "p");
         let columns = &mut partial.checks.as_mut().unwrap().columns;
@@ -60,18 +77,26 @@ fn a_lasting_warning_stores_nothing_even_if_the_supers_see_different_certificate
     for (seats, first_changes) in [("ooo", 3), ("onn", 1)] {
         let mut world = cluster();
         assert_eq!(settle(&mut world, seats), first_changes);
-        let stored = world.state.members[&node("A")].expiring_certificate().cloned();
+        let stored = world.state.members[&node("A")].profile.clone();
         for _ in 0..100 {
             assert_eq!(settle(&mut world, seats), 0);
-            assert_eq!(world.state.members[&node("A")].expiring_certificate(), stored.as_ref());
+            assert!(core::ptr::eq(&*world.state.members[&node("A")].profile, &*stored), "the profile was copied");
         }
         assert_eq!(rounds_until_clear(&mut world, "nnn"), Some(6));
     }
 }
 
 #[test]
-fn only_passes_end_the_warning_and_a_silent_super_delays_that() {
-    for (seats, rounds) in [("fff", None), ("vvv", None), ("xnn", None), ("vnn", Some(60))] {
+fn only_checks_that_see_the_renewal_end_the_warning_and_a_silent_super_delays_that() {
+    for (seats, rounds) in [
+        ("fff", None),
+        ("vvv", None),
+        ("xnn", None),
+        ("OOO", None),
+        ("NNN", Some(6)),
+        ("hhh", Some(6)),
+        ("vnn", Some(60)),
+    ] {
         let mut world = cluster();
         settle(&mut world, "ooo");
         assert_eq!(rounds_until_clear(&mut world, seats), rounds, "{seats}");
@@ -79,13 +104,58 @@ fn only_passes_end_the_warning_and_a_silent_super_delays_that() {
 }
 
 #[test]
-fn a_load_balancer_with_one_old_server_keeps_one_warning() {
-    let mut world = cluster();
-    for letter in ["onn", &"onnnnnnnnnnnnnnn".repeat(5), "o"].concat().chars() {
-        settle(&mut world, &format!("{letter}"));
-        assert!(is_warned(&world));
+fn a_load_balancer_with_one_old_server_keeps_one_warning_and_stores_little() {
+    for turns in [&["ono", "non"][..], &["oso", "sos"], &[&["ooo"; 1][..], &["nnn"; 15]].concat()] {
+        let mut world = cluster();
+        let mut changes = settle(&mut world, "ooo") + settle(&mut world, turns[1]) + settle(&mut world, "ooo");
+        for seats in turns.iter().cycle().take(300) {
+            changes += settle(&mut world, seats);
+            assert_eq!(warned_about(&world), Some(in_days(&world, 10).until_ms));
+        }
+
+        // Each super reports three changes at first, and then two in 60 rounds.
+        assert!(changes <= 3 * (3 + 2 * 5), "{changes} for {turns:?}");
+        assert!((1..=120).any(|_| {
+            settle(&mut world, "nnn");
+            !is_warned(&world)
+        }));
     }
-    assert_eq!(rounds_until_clear(&mut world, "n"), Some(60));
+}
+
+fn warned_about(world: &World) -> Option<u64> {
+    world.state.cluster_warning(&node("A"))?.certificate_until_ms()
+}
+
+#[test]
+fn the_warning_passes_to_a_later_certificate_after_the_renewal_and_to_an_earlier_one_at_once() {
+    let mut world = cluster();
+    let [old, second] = [10, 12].map(|days| Some(in_days(&world, days).until_ms));
+    let named = ["ooo", "sss", "sss", "sss", "sss", "sss", "sss", "sso"].map(|seats| {
+        settle(&mut world, seats);
+        warned_about(&world)
+    });
+    assert_eq!(named, [old, old, old, old, old, old, second, old]);
+}
+
+#[test]
+fn an_end_that_no_check_can_see_is_ignored() {
+    let mut world = World::with_checks("observe", "A");
+    world.now_ms += 2 * DAY_MS;
+    world.check_round("p");
+    for seats in ["0nn", "9nn"] {
+        settle(&mut world, seats);
+        assert!(!is_warned(&world), "{seats}");
+    }
+}
+
+#[test]
+fn the_warning_changes_no_pay() {
+    let [warned, other] = ["ooo", "nnn"].map(|seats| {
+        let mut world = cluster();
+        assert!((0..10).map(|_| settle(&mut world, seats)).sum::<usize>() <= 3);
+        world.state.members[&node("A")].hot.earned
+    });
+    assert!(warned == other && warned.0 > 0, "{warned:?} {other:?}");
 }
 
 #[test]

@@ -21,6 +21,7 @@ fn visit(words: &str) -> Visit {
         redirects: Vec::new(),
         duration_us: at.into(),
         expiry: None,
+        has_handshake: false,
     });
     Visit { attempts: attempts.collect(), lookup_us: 0, was_resolved: true }
 }

@@ -26,9 +26,9 @@ pub struct ReportedMembers {
     outages: ReportedOutages,
     /// The members with an early warning that has not ended.
     warnings: BTreeSet<Key>,
-    /// The members with a warning about a certificate.
+    /// The members with a warning about a certificate, and its end in ms since 1970.
     #[serde(default)]
-    certificates: BTreeSet<Key>,
+    expiries: BTreeMap<Key, u64>,
     /// Whether the file may be out of date. Comparing it in each round would be slow during a large outage.
     #[serde(skip)]
     pub is_unsaved: bool,
@@ -51,8 +51,8 @@ impl ReportedMembers {
         }
 
         let mut all = self.follow_keys(state);
-        all.extend(self.end_warnings(state));
         all.extend(self.follow_certificates(state));
+        all.extend(self.end_warnings(state));
 
         let mut readings = Vec::new();
         for (node, member) in state.members.iter() {
@@ -122,21 +122,22 @@ impl ReportedMembers {
 
     /// Handles the keys that are no members any more, because they were replaced or forgotten.
     fn follow_keys(&mut self, state: &State) -> Vec<Notification> {
-        let known = self.outages.nodes().chain(self.warnings.union(&self.certificates).map(|key| key.0));
+        let known = self.outages.nodes().chain(self.warnings.iter().chain(self.expiries.keys()).map(|key| key.0));
         let missing: BTreeSet<NodeId> = known.filter(|node| !state.members.contains_key(node)).collect();
 
         let mut all = Vec::new();
         for node in missing {
             if let Some(new) = successor(&node, state) {
                 self.outages.replace_key(node, new);
-                for warned in [&mut self.warnings, &mut self.certificates] {
-                    if warned.remove(&Key(node)) {
-                        warned.insert(Key(new));
-                    }
+                if self.warnings.remove(&Key(node)) {
+                    self.warnings.insert(Key(new));
+                }
+                if let Some(until_ms) = self.expiries.remove(&Key(node)) {
+                    self.expiries.insert(Key(new), until_ms);
                 }
             } else if let Some(gone) = self.outages.forget(node, state.meta.settled_ms) {
                 self.warnings.remove(&Key(node));
-                self.certificates.remove(&Key(node));
+                self.expiries.remove(&Key(node));
                 all.push(gone);
             }
         }
@@ -156,13 +157,12 @@ impl ReportedMembers {
         for node in ended {
             self.warnings.remove(&Key(node));
             self.is_unsaved = true;
-            if self.certificates.contains(&Key(node)) {
-                continue;
-            }
 
             let name = name_of(state, &node);
             let subject = Subject { node, name: name.as_deref(), time_ms: state.meta.settled_ms };
-            all.extend(self.annotated(subject.cleared(), &node, state));
+            let has_certificate = self.expiries.contains_key(&Key(node));
+            let cleared = if has_certificate { subject.cleared_except_certificate() } else { subject.cleared() };
+            all.extend(self.annotated(cleared, &node, state));
         }
         all
     }
@@ -174,8 +174,10 @@ impl ReportedMembers {
             .iter()
             .filter_map(|(node, member)| Some((Key(*node), state.certificate_expiry(node, member)?)));
         let expiring: BTreeMap<Key, Expiry> = expiring.collect();
-        let before = std::mem::replace(&mut self.certificates, expiring.keys().copied().collect());
-        let changed: Vec<Key> = before.symmetric_difference(&self.certificates).copied().collect();
+        let expiries = expiring.iter().map(|(key, expiry)| (*key, expiry.until_ms)).collect();
+        let before = std::mem::replace(&mut self.expiries, expiries);
+        let keys = before.keys().chain(self.expiries.keys()).copied();
+        let changed: BTreeSet<Key> = keys.filter(|key| before.get(key) != self.expiries.get(key)).collect();
         self.is_unsaved |= !changed.is_empty();
 
         let mut all = Vec::new();
