@@ -69,6 +69,8 @@ struct Field<'a> {
     kind: Kind,
     seat: u8,
     queue: Queue,
+    /// Whether [`Measurements::of`] reads the column, or one that is related to it.
+    is_measurement: bool,
     column: &'a mut dyn Column,
 }
 
@@ -129,8 +131,10 @@ pub(super) fn unpack_measurements(key: u64, row: &[u8], at: usize) -> Result<Opt
 
     // This makes a report whose queue has only that member.
     let mut reader = MemberReader::new(reader, member)?;
-    for Field { column, .. } in opened.fields() {
-        if let Some(value) = reader.next_value()? {
+    for Field { is_measurement, column, .. } in opened.fields() {
+        if !is_measurement {
+            reader.skip_column()?;
+        } else if let Some(value) = reader.next_value()? {
             column.restore_values(vec![value]);
         }
     }
@@ -200,7 +204,7 @@ impl Opened {
         }
 
         if let Some(checks) = report.checks.as_deref_mut() {
-            fields.add_others([&mut checks.confirmed, &mut checks.excused]);
+            fields.add_verdicts([&mut checks.confirmed, &mut checks.excused]);
             for (seat, columns) in &mut checks.seats {
                 fields.add_checks(seat.0, columns);
             }
@@ -234,7 +238,14 @@ struct Fields<'a>(Vec<Field<'a>>, Queue);
 
 impl<'a> Fields<'a> {
     fn add(&mut self, kind: Kind, seat: u8, column: &'a mut dyn Column) {
-        self.0.push(Field { kind, seat, queue: self.1, column });
+        let is_measurement = matches!(kind, Kind::RoundTrip | Kind::CheckValue | Kind::CheckDuration);
+        self.0.push(Field { kind, seat, queue: self.1, is_measurement, column });
+    }
+
+    fn add_verdicts(&mut self, columns: [&'a mut dyn Column; 2]) {
+        let queue = self.1;
+        let is_measurement = matches!(queue, Queue::Current);
+        self.0.extend(columns.map(|column| Field { kind: Kind::Other, seat: 0, queue, is_measurement, column }));
     }
 
     fn add_others<const N: usize>(&mut self, columns: [&'a mut dyn Column; N]) {
@@ -243,7 +254,7 @@ impl<'a> Fields<'a> {
 
     fn add_checks(&mut self, seat: u8, checks: &'a mut CheckColumns) {
         let CheckColumns { outcomes, reasons, values, durations, addresses: _, ipv6: _, certificates: _ } = checks;
-        self.add_others([outcomes, reasons]);
+        self.add_verdicts([outcomes, reasons]);
         self.add(Kind::CheckValue, seat, values);
         self.add(Kind::CheckDuration, seat, durations);
     }

@@ -38,6 +38,14 @@ impl MemberReader {
         Ok(Some(value))
     }
 
+    /// Passes over a column without decompressing it. The next column that is read must not be related.
+    pub(crate) fn skip_column(&mut self) -> Result<(), StoreError> {
+        if self.reader.columns.next().ok_or_else(|| self.reader.invalid_column())?.is_some() {
+            self.reader.symbols.next();
+        }
+        Ok(())
+    }
+
     fn value_of(&self, stored: &Stored, symbols: &[u8]) -> Option<i64> {
         let symbol = *symbols.get(self.pattern)?;
         let position =
