@@ -46,7 +46,7 @@ enum {
 
 // Bits of `pw_row.flags`.
 enum {
-    PW_FLAG_MAINTENANCE = 1,     // the member declared maintenance that covers this round
+    PW_FLAG_MAINTENANCE = 1,     // the owner or an operator declared maintenance that covers this round
     PW_FLAG_NEWER_VERSION = 2,   // the member uses a newer protocol version than the host
     PW_FLAG_ASKED_TO_RETURN = 4, // the member asked to return since the previous settlement
 };
@@ -105,7 +105,7 @@ typedef struct {
     uint64_t data;        // a number that the member chooses freely: never trust it
 } pw_row;
 
-// Whether the member declared maintenance that covers this round.
+// Whether the owner or an operator declared maintenance that covers this round.
 static inline bool pw_in_maintenance(const pw_row *row) { return (row->flags & PW_FLAG_MAINTENANCE) != 0; }
 
 // Whether the member is paid: good, warned or on probation.

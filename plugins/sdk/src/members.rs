@@ -100,7 +100,7 @@ pub mod fact {
 
 /// Bits of [`Row::flags`].
 pub mod flag {
-    /// The member declared maintenance that covers this round.
+    /// The owner or an operator declared maintenance that covers this round.
     pub const MAINTENANCE: u32 = 1;
     /// The member uses a newer protocol version than the host.
     pub const NEWER_VERSION: u32 = 2;
@@ -142,7 +142,7 @@ pub struct Row {
 }
 
 impl Row {
-    /// Whether the member declared maintenance that covers this round.
+    /// Whether the owner or an operator declared maintenance that covers this round.
     #[must_use]
     pub const fn in_maintenance(&self) -> bool {
         self.flags & flag::MAINTENANCE != 0

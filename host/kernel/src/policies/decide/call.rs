@@ -41,7 +41,7 @@ pub mod presence {
 
 /// Bits of the column `flags`.
 pub mod flag {
-    /// The member declared maintenance that covers this round.
+    /// The owner or an operator declared maintenance that covers this round.
     pub const MAINTENANCE: u32 = 1;
     /// The member has a newer protocol version than the leader.
     pub const NEWER_VERSION: u32 = 2;
