@@ -164,6 +164,11 @@ fn response_times_are_described(tab: &mut Tab) {
         "Response times in the latest 4 rounds. Ping: 2.0 ms to 900.0 ms, median 3.0 ms, no time in the latest round. \
          Down in 1 round. Failed check in 1 round."
     );
+    assert_eq!(
+        describe("[{ state: 'absent', standing: 'banned' }, { state: 'absent' }, { rtt_us: 1500 }]"),
+        "Response times in the latest 3 rounds. Ping: 1.5 ms in one round, latest 1.5 ms. \
+         Banned in 1 round. Absent in 1 round."
+    );
 }
 
 fn nodes_are_filtered(tab: &mut Tab, api: &str) {

@@ -17,6 +17,7 @@ const MARKS = [
   { word: "down", tone: "bad", sign: "✕", applies: ({ state }) => state === "down" },
   { word: "doubtful", tone: "doubt", sign: "?", applies: ({ state }) => state === "doubtful" },
   { word: "maintenance", tone: "info", sign: "◆", applies: ({ state }) => state === "maintenance" },
+  { word: "banned", tone: "plain", sign: "○", applies: ({ state, standing }) => state === "absent" && standing === "banned" },
   { word: "absent", tone: "plain", sign: "○", applies: ({ state }) => state === "absent" },
   // A check that is only observed can fail while the node is up.
   { word: "failed check", tone: "warn", sign: "▲", applies: (round) => round.check_outcome === "failed" },
