@@ -62,6 +62,18 @@ fn an_operator_declares_and_ends_maintenance_on_the_page_of_a_node() {
     tab.click("button", "End maintenance…");
     tab.confirm(MARKUP, "done");
     tab.wait_for("!document.querySelector('.notice.info q')");
+
+    let start = (std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() + 86_400_000).to_string();
+    for reason in ["new disks", "new cables"] {
+        site.run_ok(&["maintenance", "add", "f-1", "--start", &start, "--for", "1h", "--reason", reason]);
+    }
+    tab.open(&site.api, "maintenance");
+    tab.see("[data-label=By]", "new disks");
+    tab.open(&site.api, "nodes/f-1");
+    tab.click("button", "Cancel maintenance…");
+    tab.see(".preview", "new disks");
+    tab.confirm("new cables", "postponed");
+    tab.wait_for("!document.querySelector('.notice.info q')");
 }
 
 /// Runs a command as the owner does: with nothing but the node's config.

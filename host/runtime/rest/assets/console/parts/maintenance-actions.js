@@ -10,7 +10,7 @@ import { actionButton } from "./dialog.js";
 import { LengthField, readLength } from "./fields.js";
 
 const period = (window) => `from ${time(window.start_ms)} to ${time(window.end_ms)}`;
-const facts = (node, window) => ({ Node: nodeName(node), Key: code(node.node), From: time(window.start_ms), To: time(window.end_ms) });
+const nodeFacts = (node) => ({ Node: nodeName(node), Key: code(node.node) });
 
 const declare = (node) => ({
   label: "Declare maintenance",
@@ -25,7 +25,7 @@ const declare = (node) => ({
     const request = { node: node.node, start_ms: start, duration_ms: readLength(values) };
     const planned = await send("POST", "v1/maintenance/add", { ...request, reason: "preview", dry_run: true });
     return {
-      effect: html`<${Facts} of=${facts(node, planned)} />
+      effect: html`<${Facts} of=${{ ...nodeFacts(node), From: time(planned.start_ms), To: time(planned.end_ms) }} />
         <p>Meanwhile the node is out of the pool, and the default policies give it no strikes. Its owner cannot end this window.</p>`,
       async apply(reason, key) {
         const done = await send("POST", "v1/maintenance/add", { ...request, reason }, { key });
@@ -35,27 +35,34 @@ const declare = (node) => ({
   },
 });
 
-const end = (node, window) => ({
-  label: window.status === "active" ? "End maintenance" : "Cancel maintenance",
-  title: `${window.status === "active" ? "End" : "Cancel"} the maintenance of ${nodeName(node)}`,
-  needs: "operator",
-  async preview() {
-    const request = { node: node.node, start_ms: window.start_ms };
-    await send("POST", "v1/maintenance/lift", { ...request, reason: "preview", dry_run: true });
-    return {
-      effect: html`<${Facts} of=${{ ...facts(node, window), Because: html`<q>${window.reason}</q>` }} />
-        <p>Unless another window covers it, the node can get strikes again from the next round on.</p>`,
-      async apply(reason, key) {
-        await send("POST", "v1/maintenance/lift", { ...request, reason }, { key });
-        return `The maintenance ${period(window)} is over.`;
-      },
-    };
-  },
-});
+/** The API names windows by their start, so these are all of the operators' windows with one start. */
+function end(node, windows) {
+  const [{ status, start_ms }] = windows;
+  const verb = status === "active" ? "End" : "Cancel";
+  const line = (window) => html`<div>${period(window)}: <q>${window.reason}</q></div>`;
+  return {
+    label: `${verb} maintenance`,
+    title: `${verb} the maintenance of ${nodeName(node)}`,
+    needs: "operator",
+    async preview() {
+      const request = { node: node.node, start_ms };
+      await send("POST", "v1/maintenance/lift", { ...request, reason: "preview", dry_run: true });
+      return {
+        effect: html`<${Facts} of=${{ ...nodeFacts(node), [windows.length > 1 ? "Windows" : "Window"]: windows.map(line) }} />
+          <p>Unless another window covers it, the node can get strikes again from the next round on.</p>`,
+        async apply(reason, key) {
+          await send("POST", "v1/maintenance/lift", { ...request, reason }, { key });
+          return `The maintenance ${windows.map(period).join(" and ")} is over.`;
+        },
+      };
+    },
+  };
+}
 
-/** The second button is for the operators' active or next window, which one of the owner can hide in `node.maintenance`. */
+/** The second button is for the operators' first windows, which another one can hide in `node.maintenance`. */
 export function MaintenanceButtons({ node }) {
   const path = useRole("operator") && node.maintenance ? `v1/nodes/${node.node}/maintenance` : null;
-  const window = useResource(path).data?.windows.find(({ reason }) => reason);
-  return html`${actionButton(declare(node))}${window && actionButton(end(node, window))}`;
+  const all = useResource(path).data?.windows.filter(({ reason }) => reason) ?? [];
+  const first = all.filter(({ start_ms }) => start_ms === all[0].start_ms);
+  return html`${actionButton(declare(node))}${first.length > 0 && actionButton(end(node, first))}`;
 }
