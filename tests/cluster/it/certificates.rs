@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, Website, find_leader, get, if_present, program, request, start_group_with, try_get, until,
+    Process, Site, Website, find_leader, get, heard, program, request, start_group_with, try_get, until,
     wait_for_rounds, wait_until_paid_again,
 };
 use kernel::base::format::format_utc;
@@ -44,17 +44,6 @@ fn issue(authority: &Authority, file: &Path, days: u32, days_left: u32) -> Strin
     fs::write(&new, params.signed_by(&key, authority).unwrap().pem() + &key.serialize_pem()).unwrap();
     fs::rename(new, file).unwrap();
     format_utc(until.as_secs() * 1_000)
-}
-
-/// Waits until a hook has got `count` notifications, and returns all as kind and name.
-fn heard(file: &Path, count: usize) -> Vec<String> {
-    until(&format!("{count} messages in {}", file.display()), || {
-        let text = if_present(fs::read_to_string(file))?;
-        let messages = serde_json::Deserializer::from_str(&text).into_iter::<Value>().map_while(Result::ok);
-        let all = messages.flat_map(|message| message["notifications"].as_array().unwrap().clone());
-        let all: Vec<_> = all.map(|one| format!("{} {}", one["kind"], one["name"]).replace('"', "")).collect();
-        (all.len() >= count).then_some(all)
-    })
 }
 
 fn wait_for_metric(site: &Site, count: usize) {

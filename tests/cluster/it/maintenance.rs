@@ -3,19 +3,19 @@
 use std::net::Ipv4Addr;
 
 use cluster::kit::strikes::assert_no_strike;
-use cluster::kit::{
-    Content, Website, get, last_round, member_key, run_err, start_group, try_get, until, wait_for_round,
-    wait_for_rounds,
-};
+use cluster::kit::{Content, Website, get, heard, member_key, run_err, start_group, try_get, until};
 use serde_json::Value;
 
-const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
-                      [policy.check]\ncomponent = \"builtin:check-http\"\nconfig = { path = \"/file\" }\n";
+const CONFIG: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
+                      [policy.check]\ncomponent = \"builtin:check-http\"\nconfig = { path = \"/file\" }\n\
+                      [notify]\nkinds = [\"down\"]\ncommand = [\"tee\", \"-a\", \"../heard\"]\n";
+/// The length of a round in [`start_group`].
+const ROUND_MS: u64 = 1_000;
 
 #[test]
 fn a_mirror_that_is_down_in_an_operators_window_gets_no_strike_and_returns_to_the_pool() {
     let folder = tempfile::tempdir().unwrap();
-    let ([site, second, _third], _supers) = start_group(folder.path(), CHECKS);
+    let ([site, second, _third], _supers) = start_group(folder.path(), CONFIG);
     let api = site.api.as_str();
     let ok = |line: &str| site.run_ok(&line.split(' ').collect::<Vec<_>>());
 
@@ -62,9 +62,10 @@ fn a_mirror_that_is_down_in_an_operators_window_gets_no_strike_and_returns_to_th
     let file = folder.path().join("berlin/file");
     std::fs::remove_file(&file).unwrap();
     until("the failure", || (node()["state"] == "maintenance").then_some(()));
-    let failed = last_round(api);
     sync(&rows.map(|row| row.replace("/,berlin", "/,potsdam")));
-    wait_for_round(api, failed + 10);
+    let history = || get(api, &format!("/v1/nodes/{berlin}/rounds"))["rounds"].as_array().unwrap().clone();
+    let is_excused_failure = |row: &Value| row["condition"] == "maintenance" && row["check_outcome"] == "failed";
+    until("ten failures", || history().into_iter().filter(is_excused_failure).nth(9));
 
     assert!(second.run_ok(&["maintenance"]).contains("operator: reboot"));
     assert!(ok("explain berlin").contains("An operator has declared maintenance (reboot)"));
@@ -72,10 +73,28 @@ fn a_mirror_that_is_down_in_an_operators_window_gets_no_strike_and_returns_to_th
     assert_eq!(node()["outage"]["maintenance"], true);
 
     std::fs::write(&file, "x").unwrap();
-    until("the next pass", || (node()["presence"] == "up").then_some(()));
     ok("maintenance lift berlin --reason done");
-    wait_for_pool(3);
-    wait_for_rounds(api, 1);
+    let mut last_round_outside = 0;
+    until("the return to the pool", || {
+        let pool = try_get(api, "/v1/pool")?;
+        let is_back = pool["entries"].as_array().unwrap().iter().any(|entry| entry["node"] == berlin);
+        if !is_back {
+            last_round_outside = pool["round"].as_u64().unwrap();
+        }
+        is_back.then_some(())
+    });
+
+    let changes = get(api, "/v1/changes");
+    let of_window = changes["changes"].as_array().unwrap().iter().filter(|change| change["kind"] == "maintenance");
+    let end_ms = of_window.map(|change| change["time_ms"].as_u64().unwrap()).max().unwrap();
+    let is_later_pass =
+        |row: &Value| row["check_outcome"] == "passed" && row["time_ms"].as_u64() >= Some(end_ms + ROUND_MS);
+    let pass = until("the first pass after the window", || history().into_iter().find(is_later_pass));
+    assert!(last_round_outside < pass["round"].as_u64().unwrap(), "outside in round {last_round_outside}: {pass}");
+
+    // An outage without a window shows that the hook works, and that it has got all earlier notifications.
+    std::fs::remove_file(folder.path().join("rome/file")).unwrap();
+    assert_eq!(heard(&folder.path().join("heard"), 1), ["down rome"]);
     assert_no_strike(api, "berlin", ..);
     ok("audit");
 }

@@ -9,6 +9,7 @@ pub mod browser;
 mod files;
 pub mod formats;
 mod group;
+mod hooks;
 mod http;
 mod pauses;
 mod process;
@@ -23,6 +24,7 @@ mod web_server;
 
 pub use self::files::*;
 pub use self::group::*;
+pub use self::hooks::*;
 pub use self::http::*;
 pub use self::pauses::*;
 pub use self::process::*;
