@@ -68,12 +68,9 @@ impl MaintenanceWindow {
         Self { start_ms, end_ms, status: status.name().into(), reason: None }
     }
 
-    /// A member's active window, or else its next one.
+    /// A member's active window that ends last, or else its next one.
     pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
-        let windows = member.all_windows();
-        let active = windows.iter().find(|(window, _)| window.is_active(&state.meta, now_ms));
-        let next = active.or_else(|| windows.iter().find(|(window, _)| window.end_ms > now_ms));
-        next.map(|window| Self::of(*window, now_ms, state))
+        member.next_window(&state.meta, now_ms).map(|window| Self::of(window, now_ms, state))
     }
 }
 

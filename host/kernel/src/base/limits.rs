@@ -183,6 +183,9 @@ pub const MAINTENANCE_WINDOWS: usize = 128;
 /// Most active and planned windows that operators can give a member: enough for one a week, as far ahead as possible.
 pub const OPERATOR_WINDOWS: usize = 16;
 
+/// Most events about single windows that one decision of an operator causes: a quarter of what a super keeps.
+pub const MAINTENANCE_EVENTS: usize = 1_024;
+
 /// The longest window that an operator can declare at once. A longer one is probably a typing error.
 pub const OPERATOR_WINDOW_MS: u64 = 30 * 24 * HOUR_MS;
 

@@ -104,11 +104,7 @@ impl State {
 
         let status = self.member_status(node).ok_or(None)?;
         let until_ms = status.until.map(|until| self.round_end_ms(until));
-        let maintenance = member
-            .all_windows()
-            .into_iter()
-            .map(|(window, _)| window)
-            .find(|window| window.end_ms > self.meta.stamp_ms);
+        let maintenance = member.next_window(&self.meta, self.meta.stamp_ms).map(|(window, _)| window);
         Ok(FollowerStatus { status, until_ms, warning: None, checks: None, maintenance, state: None })
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::limits::{OPERATOR_WINDOW_MS, OPERATOR_WINDOWS};
+use crate::base::limits::{MAINTENANCE_EVENTS, OPERATOR_WINDOW_MS, OPERATOR_WINDOWS};
 use crate::members::Member;
 use crate::members::owner::OwnerChange;
 use crate::members::owner::maintenance::{self, MaintenanceError, Window};
@@ -68,17 +68,20 @@ impl State {
     ) -> Result<(Window, ChangedWindows), Rejection> {
         let nodes = self.select_members(&request.nodes)?;
         let window = self.requested_window(request, now_ms).map_err(Rejection::Maintenance)?;
+        let new = OperatorWindow { window, reason: reason.into() };
 
         let mut changed = Vec::new();
         for (node, member) in nodes.iter().filter_map(|node| Some((*node, self.members.get(node)?))) {
-            let before = self.windows_in_use(member);
-            let after = with_window(&before, window, reason);
-            if after.len() > OPERATOR_WINDOWS {
+            let mut windows = self.windows_in_use(member);
+            if windows.contains(&new) {
+                continue;
+            }
+            if windows.len() >= OPERATOR_WINDOWS {
                 return Err(Rejection::Maintenance(MaintenanceError::TooManyOfOperators(node)));
             }
-            if after != before {
-                changed.push((node, after));
-            }
+
+            windows.insert(windows.partition_point(|it| it.window.start_ms <= window.start_ms), new.clone());
+            changed.push((node, windows));
         }
         Ok((window, changed))
     }
@@ -120,11 +123,14 @@ impl State {
 
         let count = changed.len() as u64;
         log_change(&changed, Some(window), decision, fx);
+
+        let mut changes = Vec::new();
         for (node, windows) in changed {
             self.set_operator_windows(node, windows, fx);
-            let change = OwnerChange::OperatorMaintenanceDeclared(OperatorWindow { window, reason: reason.into() });
-            fx.events.push(ClusterEvent::Owner { node, now_ms, change });
+            let declared = OperatorWindow { window, reason: reason.into() };
+            changes.push((node, OwnerChange::OperatorMaintenanceDeclared(declared)));
         }
+        announce(changes, now_ms, fx);
         Ok(Reply::Maintenance { count, window })
     }
 
@@ -176,15 +182,17 @@ impl State {
 
         let count = changed.len() as u64;
         log_change(&changed, None, decision, fx);
+
+        let mut changes = Vec::new();
         for (node, windows) in changed {
             let before = self.members.get(&node).map(Member::operator_windows).unwrap_or_default();
             for ended in before.iter().filter(|it| self.is_to_end(it.window, start_ms, now_ms)) {
                 let ended = OperatorWindow { window: ended.window, reason: decision.reason.into() };
-                let change = OwnerChange::OperatorMaintenanceEnded(ended);
-                fx.events.push(ClusterEvent::Owner { node, now_ms, change });
+                changes.push((node, OwnerChange::OperatorMaintenanceEnded(ended)));
             }
             self.set_operator_windows(node, windows, fx);
         }
+        announce(changes, now_ms, fx);
         Ok(Reply::Changed { count })
     }
 
@@ -202,22 +210,11 @@ impl State {
     }
 }
 
-/// Adds a window. It absorbs those with the same reason that it overlaps, so a repeated command adds no second one.
-fn with_window(windows: &[OperatorWindow], new: Window, reason: &str) -> Vec<OperatorWindow> {
-    let mut window = new;
-    let mut all = Vec::new();
-    for other in windows {
-        if other.reason == reason && other.window.overlap_ms(new.start_ms, new.end_ms) > 0 {
-            window.start_ms = window.start_ms.min(other.window.start_ms);
-            window.end_ms = window.end_ms.max(other.window.end_ms);
-        } else {
-            all.push(other.clone());
-        }
+/// Adds an event for each change, unless so many would displace other events. The change log's event always remains.
+fn announce(changes: Vec<(NodeId, OwnerChange)>, now_ms: u64, fx: &mut Effects) {
+    if changes.len() <= MAINTENANCE_EVENTS {
+        fx.events.extend(changes.into_iter().map(|(node, change)| ClusterEvent::Owner { node, now_ms, change }));
     }
-
-    all.push(OperatorWindow { window, reason: reason.into() });
-    all.sort_by(|a, b| (a.window.start_ms, &a.reason).cmp(&(b.window.start_ms, &b.reason)));
-    all
 }
 
 /// Writes one line for all members. `declared` is `None` for an end.

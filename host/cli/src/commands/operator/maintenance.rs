@@ -119,7 +119,7 @@ impl AddMaintenance {
 struct LiftMaintenance {
     #[command(flatten)]
     selection: Selection,
-    /// Start of the window; the default is all windows that are active or start within a round
+    /// Start of the windows to end; the default is all windows that are active or start within a round
     #[arg(long, value_name = "TIME", value_parser = time_ms)]
     start: Option<u64>,
     /// Reason, stored in the change log

@@ -4,6 +4,7 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use minicbor::{Decode, Encode};
 
@@ -118,6 +119,17 @@ impl Member {
         let mut all: Vec<_> = self.windows().iter().map(|window| (*window, None)).chain(of_operators).collect();
         all.sort_by_key(|(window, _)| window.start_ms);
         all
+    }
+
+    /// The active window that ends last, or else the next one. Of two equal ones, the operator's counts, because the
+    /// owner cannot end it.
+    pub fn next_window(&self, meta: &Meta, now_ms: u64) -> Option<(Window, Option<&str>)> {
+        let windows = self.all_windows().into_iter();
+        let open = windows.filter(|(window, _)| window.end_ms > now_ms || window.is_active(meta, now_ms));
+        open.min_by_key(|(window, reason)| {
+            let planned_start_ms = (!window.is_active(meta, now_ms)).then_some(window.start_ms);
+            (planned_start_ms, Reverse(window.end_ms), reason.is_none())
+        })
     }
 }
 

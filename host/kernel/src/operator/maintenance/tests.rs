@@ -3,7 +3,7 @@ use alloc::format;
 use super::*;
 use crate::members::owner::OwnerAction;
 use crate::scripts::world::{SimulatedRound, World, node};
-use crate::{Command, FeatureLevel, Operation, Settings};
+use crate::{Command, FeatureLevel, Ip, Operation, Settings};
 
 const HOUR: u64 = 3_600_000;
 const DAY: u64 = 24 * HOUR;
@@ -71,7 +71,7 @@ fn the_windows_of_owners_and_operators_are_independent() {
 }
 
 #[test]
-fn a_repeated_command_adds_no_window_and_cancels_no_later_one() {
+fn a_repeated_command_does_no_harm_and_cancels_no_later_window() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let next_week = Some(world.now_ms + 7 * DAY);
     assert_eq!(add(&mut world, &["A"], next_week, HOUR, "reboot"), Ok(1));
@@ -82,13 +82,70 @@ fn a_repeated_command_adds_no_window_and_cancels_no_later_one() {
         add(&mut world, &["A"], None, HOUR, "reboot").unwrap();
         settle(&mut world, 1);
     }
-    assert_eq!(member(&world).operator_windows().len(), 2);
+    assert_eq!(member(&world).operator_windows().len(), 4);
 
     lift(&mut world, None).unwrap();
     assert_eq!(lift(&mut world, None), Err(Rejection::Maintenance(MaintenanceError::NoOperatorWindow)));
     settle(&mut world, 3);
     lift(&mut world, next_week).unwrap();
     assert_eq!(member(&world).profile.operator_windows, None);
+}
+
+#[test]
+fn overlapping_windows_with_one_reason_stay_apart() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let [soon, tonight] = [1, 10].map(|hours| Some(world.now_ms + hours * HOUR));
+    for (start_ms, hours) in [(None, 20), (None, 2), (soon, 2), (tonight, 12)] {
+        assert_eq!(add(&mut world, &["A"], start_ms, hours * HOUR, "reboot"), Ok(1));
+    }
+
+    lift(&mut world, soon).unwrap();
+    lift(&mut world, None).unwrap();
+    let starts: Vec<_> = member(&world).operator_windows().iter().map(|it| Some(it.window.start_ms)).collect();
+    assert_eq!(starts, [tonight]);
+}
+
+#[test]
+fn the_active_window_that_ends_last_is_shown() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let tomorrow = Some(world.now_ms + DAY);
+    add(&mut world, &["A"], tomorrow, DAY, "later").unwrap();
+    as_owner(&mut world, OwnerAction::DeclareMaintenance { start_ms: None, duration_ms: HOUR }).unwrap();
+    settle(&mut world, 2);
+    add(&mut world, &["A"], None, 3 * HOUR, "long").unwrap();
+    let shown = |world: &World| member(world).next_window(&world.state.meta, world.now_ms).unwrap().1.map(String::from);
+    assert_eq!(shown(&world), None);
+
+    settle(&mut world, 2);
+    add(&mut world, &["A"], None, 2 * HOUR, "short").unwrap();
+    settle(&mut world, 2);
+    assert_eq!(shown(&world).as_deref(), Some("long"));
+    let told = world.state.follower_status(&node("A")).unwrap().maintenance.unwrap();
+    assert_eq!(told.end_ms - told.start_ms, 3 * HOUR);
+}
+
+#[test]
+fn a_large_selection_causes_only_the_event_of_the_change_log() {
+    let settings = Settings { joins_round: 2_000, ..Settings::default() };
+    let mut world = World::at_level(FeatureLevel::NEWEST, settings, &["strikes", "flat"]);
+    let names: Vec<_> = (0..=MAINTENANCE_EVENTS).map(|number| format!("n{number}")).collect();
+    for (number, name) in (0_u16..).zip(&names) {
+        let mut join = world.join(name);
+        let [high, low] = number.to_be_bytes();
+        join.ip = Ip::V4([11, high, low, 1]);
+        world.apply(Command::Join(join)).reply.unwrap();
+    }
+    let all: Vec<_> = names.iter().map(|name| node(name)).collect();
+
+    for (nodes, expected) in [(&all[1..], 1 + MAINTENANCE_EVENTS), (&all[..], 1)] {
+        let request = WindowRequest { nodes: nodes.into(), start_ms: None, end: WindowEnd::After(HOUR) };
+        let lift = Operation::LiftMaintenance { nodes: nodes.into(), start_ms: None };
+        for operation in [Operation::AddMaintenance(request), lift] {
+            let outcome = world.operate("power work", operation);
+            assert_eq!(outcome.events.len(), expected);
+            assert!(matches!(outcome.events[0], ClusterEvent::Changed(_)));
+        }
+    }
 }
 
 #[test]
@@ -108,6 +165,9 @@ fn a_member_with_too_many_windows_prevents_the_change_for_all() {
     for number in 0..OPERATOR_WINDOWS {
         add(&mut world, &["A"], None, HOUR, &format!("work {number}")).unwrap();
     }
+
+    let first = member(&world).operator_windows()[0].window;
+    assert_eq!(add(&mut world, &["A"], Some(first.start_ms), HOUR, "work 0"), Ok(0));
 
     let refusal = Rejection::Maintenance(MaintenanceError::TooManyOfOperators(node("A")));
     assert_eq!(add(&mut world, &["A", "B"], None, HOUR, "more"), Err(refusal));

@@ -34,7 +34,7 @@ async fn members(
 /// Declares a maintenance window for one member or several, as an operator.
 ///
 /// The window has the effects of an owner's window. It uses no quota, may overlap other windows, and only an operator
-/// can end it. If it overlaps an operator's window with the same reason, the two become one.
+/// can end it. A member that has a window with the same start, end and reason does not change.
 #[utoipa::path(post, path = "/v1/maintenance/add", operation_id = "add_maintenance", tag = "operator",
     params(DryRunQuery), request_body = AddMaintenanceBody,
     responses((status = 200, body = MaintenanceAdded), (status = 400, description = "bad_window"),
