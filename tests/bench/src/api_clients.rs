@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
-use hyper::Request;
 use hyper::body::{Body, Bytes};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use hyper::{Method, Request};
 use hyper_util::rt::TokioIo;
 use net::keys::NodeKey;
 use serde_json::json;
@@ -26,16 +26,19 @@ use crate::process::SuperProcess;
 
 /// Length of a round, ms.
 const ROUND_MS: u64 = 10_000;
+/// Length of the reason in a command. With it, a log entry has about 256 bytes, like a write to a key-value store.
+pub(crate) const REASON_BYTES: usize = 184;
 
 /// A group of supers with some members. Dropping it kills the supers.
 pub(crate) struct ApiGroup {
-    supers: Vec<SuperProcess>,
+    pub(crate) supers: Vec<SuperProcess>,
     pub(crate) members: Vec<NodeKey>,
 }
 
 impl ApiGroup {
-    pub(crate) fn start(folder: &Path, count: u32) -> Result<Self> {
-        let supers = SuperProcess::group(None, folder, ROUND_MS, SUPERS.into())?;
+    /// Uses the given binary, or this program as a node.
+    pub(crate) fn start(binary: Option<&Path>, folder: &Path, count: u32) -> Result<Self> {
+        let supers = SuperProcess::group(binary, folder, ROUND_MS, SUPERS.into())?;
         let first = supers.first().context("no super")?;
         // The followers only join. Their keys stay members when they are gone.
         let followers = FollowerProcess::start(count.into(), &supers)?;
@@ -43,35 +46,66 @@ impl ApiGroup {
         Ok(Self { supers, members: (0..count).map(|number| followers.key(number)).collect() })
     }
 
-    /// Measures changes of members' classes at the leader.
-    pub(crate) async fn load(&self, clients: usize, time: Duration, reason: &str) -> Result<Throughput> {
+    /// Requests for the current leader.
+    pub(crate) fn requests(&self) -> Result<Requests> {
         let leader = self.leader()?;
+        let members = self.members.iter().map(|key| key.id().to_string()).collect();
+        Ok(Requests { server: leader.rest, bearer: format!("Bearer {}", leader.token()?), members })
+    }
+
+    pub(crate) fn leader(&self) -> Result<&SuperProcess> {
+        find_leader(&self.supers)
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Kind {
+    /// Reads one member, without a token.
+    Read,
+    /// Changes a member's class.
+    Command,
+}
+
+/// What clients send, and to which server.
+#[derive(Clone)]
+pub(crate) struct Requests {
+    pub(crate) server: SocketAddr,
+    bearer: String,
+    members: Arc<[String]>,
+}
+
+impl Requests {
+    /// Each client has a connection of its own.
+    pub(crate) async fn load(self, kind: Kind, clients: usize, time: Duration) -> Result<Throughput> {
         let mut connections = Vec::new();
         for _ in 0..clients {
-            connections.push(Mutex::new(connect(leader.rest).await?));
+            connections.push(Mutex::new(connect(self.server).await?));
         }
+
         let connections = Arc::new(connections);
-        let members: Arc<[String]> = self.members.iter().map(|key| key.id().to_string()).collect();
-        let (host, bearer, reason) =
-            (leader.rest.to_string(), format!("Bearer {}", leader.token()?), reason.to_owned());
-        let set_class = move |number: usize| {
-            let node = members.get(number % members.len()).map_or("", String::as_str);
-            let request = Request::put(format!("/v1/nodes/{node}/class"))
-                .header(HOST, &host)
-                .header(AUTHORIZATION, &bearer)
-                .header(CONTENT_TYPE, "application/json")
-                .body(json!({ "class": number, "reason": reason }).to_string());
+        let send_one = move |number: usize| {
+            let request = self.build(kind, number);
             let connections = Arc::clone(&connections);
             async move {
                 let connection = connections.get(number % clients).context("no connection")?;
                 send(&mut *connection.lock().await, request?).await
             }
         };
-        run_clients(clients, time, set_class).await
+        run_clients(clients, time, send_one).await
     }
 
-    pub(crate) fn leader(&self) -> Result<&SuperProcess> {
-        find_leader(&self.supers)
+    fn build(&self, kind: Kind, number: usize) -> Result<Request<String>> {
+        let node = self.members.get(number % self.members.len()).context("no member")?;
+        let request = Request::builder().header(HOST, self.server.to_string());
+        Ok(match kind {
+            Kind::Read => request.uri(format!("/v1/nodes/{node}")).body(String::new())?,
+            Kind::Command => request
+                .method(Method::PUT)
+                .uri(format!("/v1/nodes/{node}/class"))
+                .header(AUTHORIZATION, &self.bearer)
+                .header(CONTENT_TYPE, "application/json")
+                .body(json!({ "class": number, "reason": "x".repeat(REASON_BYTES) }).to_string())?,
+        })
     }
 }
 

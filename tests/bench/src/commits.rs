@@ -19,7 +19,7 @@ use clap::Args;
 use kernel::{NodeId, Operation, testing};
 use raft::Group;
 
-use crate::api_clients::ApiGroup;
+use crate::api_clients::{ApiGroup, Kind, REASON_BYTES};
 use crate::clients::{Throughput, run_clients};
 use crate::etcd::Etcd;
 use crate::figures::{Samples, print_minimum};
@@ -27,8 +27,6 @@ use crate::group::{NOW_MS, SUPERS, form_group, member, populate, propose};
 
 /// Number of members that the commands refer to.
 const MEMBERS: u16 = 500;
-/// Length of the reason in a command. With it, a log entry has about 256 bytes, like a write to a key-value store.
-const REASON_BYTES: usize = 184;
 /// Timeout for forming the group.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -51,7 +49,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let folder = tempfile::tempdir()?;
     // The number of members decides how long their claims take.
     let members = u32::try_from(options.seconds.saturating_mul(options.turns).clamp(1, 32) * 128)?;
-    let processes = ApiGroup::start(folder.path(), members)?;
+    let processes = ApiGroup::start(None, folder.path(), members)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let met = runtime.block_on(measure(options, &processes))?;
     Ok(met & runtime.block_on(crate::claims::run(&processes, Duration::from_secs(options.seconds)))?)
@@ -72,7 +70,7 @@ async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
                 let asked = supers.iter().find(|one| one.group.leadership().borrow().ready == leads).or(supers.first());
                 turns.push(load(&asked.context("no super")?.group, clients, time).await?);
             }
-            network.push(processes.load(clients, time, &"x".repeat(REASON_BYTES)).await?);
+            network.push(processes.requests()?.load(Kind::Command, clients, time).await?);
             if let Some(etcd) = &etcd {
                 peer.push(etcd.load(clients, time).await?);
             }
@@ -84,7 +82,7 @@ async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
             let (ratio, latency) = (network.per_second / peer.per_second, network.times.ms(50) / peer.times.ms(50));
             println!("  over the network, against etcd: {ratio:.2} x the commands, {latency:.2} x the median latency");
             if let 64 | 512 = clients {
-                let (api_target, log_target) = if clients == 64 { (1.1, 1.5) } else { (0.9, 2.0) };
+                let (api_target, log_target) = if clients == 64 { (1.2, 1.5) } else { (0.9, 2.0) };
                 let log_ratio = leader.per_second / peer.per_second;
                 met &= print_minimum(&format!("the API with {clients} clients, against etcd"), ratio, api_target);
                 met &= print_minimum(&format!("the log with {clients} clients, against etcd"), log_ratio, log_target);

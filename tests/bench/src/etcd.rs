@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::clients::{Throughput, random_bytes, run_clients};
 use crate::process::Usage;
 
-const VALUE_BYTES: usize = 256;
+pub(crate) const VALUE_BYTES: usize = 256;
 /// etcd stores every revision, so large values could fill its default quota of 2 GiB within seconds.
 const QUOTA_BYTES: u64 = 8 << 30;
 const KEYS: usize = 10_000;

@@ -8,7 +8,6 @@ mod bare;
 mod processes;
 mod report;
 mod restart;
-mod worker;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

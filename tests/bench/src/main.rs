@@ -11,6 +11,7 @@
 //! cargo run --release --bin bench -- listed
 //! cargo run --release --bin bench -- labels
 //! cargo run --release --bin bench -- commits
+//! cargo run --release --bin bench -- requests
 //! cargo run --release --bin bench -- pool
 //! cargo run --release --bin bench -- absent
 //! cargo run --release --bin bench -- records
@@ -56,11 +57,13 @@ mod payout;
 mod pool;
 mod process;
 mod records;
+mod requests;
 mod search;
 mod settle;
 mod soak;
 mod start;
 mod verifications;
+mod worker;
 
 use std::process::ExitCode;
 
@@ -102,6 +105,8 @@ enum Command {
     Labels(labels::Options),
     /// Measure commits per second of three supers: from clients of their API, of the log alone, and of signed claims.
     Commits(commits::Options),
+    /// Measure the processor time of a small read and of a command, beside a bare HTTP server and etcd.
+    Requests(requests::Options),
     /// Measure reads of a large pool, whole and unchanged, beside nginx.
     Pool(pool::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
@@ -145,6 +150,9 @@ fn main() -> anyhow::Result<ExitCode> {
     if let Ok(arguments) = std::env::var(followers::AS_BARE) {
         return followers::run_bare(&arguments).map(|()| ExitCode::SUCCESS);
     }
+    if std::env::var_os(requests::AS_BARE).is_some() {
+        return requests::run_bare().map(|()| ExitCode::SUCCESS);
+    }
     if let Ok(arguments) = std::env::var(checks::AS_ENGINE) {
         return checks::run_engine(&arguments).map(|()| ExitCode::SUCCESS);
     }
@@ -167,6 +175,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Listed(options) => listed::run(&options)?,
         Command::Labels(options) => labels::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
+        Command::Requests(options) => requests::run(&options).map(|()| true)?,
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,

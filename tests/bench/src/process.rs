@@ -1,5 +1,6 @@
 //! A super as a separate process, observed through its REST API and the operating system.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -337,6 +338,20 @@ fn status_kib(pid: u32, name: &str) -> Result<f64> {
 /// The processor time of the process or thread with this folder in `/proc`, seconds.
 pub(crate) fn cpu_seconds(folder: &Path) -> Result<f64> {
     Ok(cpu_times(folder)?.iter().sum())
+}
+
+/// The processor time of each thread that has this name, by its folder in `/proc`, seconds.
+pub(crate) fn thread_seconds(pid: u32, name: &str) -> Result<BTreeMap<PathBuf, f64>> {
+    let mut threads = BTreeMap::new();
+    for entry in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        let folder = entry?.path();
+        // An idle thread can end at any moment.
+        let has_name = std::fs::read_to_string(folder.join("comm")).is_ok_and(|comm| comm.trim_end() == name);
+        if has_name && let Ok(seconds) = cpu_seconds(&folder) {
+            threads.insert(folder, seconds);
+        }
+    }
+    Ok(threads)
 }
 
 /// The processor time outside and inside the operating system, seconds.

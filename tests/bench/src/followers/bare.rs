@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep_until};
 use tokio_rustls::server::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::worker::{self, CONNECTIONS, STARTING, Worker};
 use super::{ATTACH_TIMEOUT, Cost, Options, own_address};
+use crate::worker::{self, CONNECTIONS, STARTING, Worker};
 
 /// Environment variable that starts this program as the bare server, or as its clients.
 pub(crate) const AS_BARE: &str = "BENCH_AS_BARE";

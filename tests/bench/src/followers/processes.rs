@@ -17,8 +17,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::worker::{self, CONNECTIONS, STARTING, Worker};
 use crate::process::SuperProcess;
+use crate::worker::{self, CONNECTIONS, STARTING, Worker};
 
 /// Environment variable that starts this program as a follower process.
 pub(crate) const AS_FOLLOWERS: &str = "BENCH_AS_FOLLOWERS";
