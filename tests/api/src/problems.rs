@@ -3,10 +3,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::http::{Request, StatusCode};
-use axum::routing::get;
+use axum::http::{Method, Request, StatusCode};
 use kernel::base::envelope::CLAIM_TYPE;
-use rest::App;
+use rest::access::Right;
+use rest::{App, Routes};
 use serde_json::json;
 
 use super::rig::{Rig, TOKEN, ask, key};
@@ -122,10 +122,10 @@ async fn a_body_in_pieces_keeps_no_buffer_of_the_connection() {
 async fn panics_and_timeouts_give_problems() {
     let rig = Rig::new().await;
     let app = rig.app.clone();
-    let routes = axum::Router::new()
-        .route("/panic", get(async || -> &'static str { panic!("a secret detail") }))
-        .route("/never", get(std::future::pending::<&'static str>));
-    let router = rest::layers::add_middleware(routes, &app);
+    let mut routes = Routes::default();
+    routes.add(Method::GET, "/panic", Right::Public, async || -> &'static str { panic!("a secret detail") });
+    routes.add(Method::GET, "/never", Right::Public, std::future::pending::<&'static str>);
+    let router = rest::serve::router(routes, &app);
     let panic = ask(&router, Request::get("/panic").body(Body::empty()).unwrap()).await;
     assert_eq!((panic.code().as_str(), panic.status), ("internal", StatusCode::INTERNAL_SERVER_ERROR));
     assert!(!panic.text.contains("secret"));
@@ -138,10 +138,10 @@ async fn staging_outlasts_the_timeout_of_other_requests() {
     let rig = Rig::new().await;
     let compiled = Arc::new(tokio::sync::Notify::new());
     let compiler = Arc::clone(&compiled);
-    let routes = axum::Router::new()
-        .route(rest::layers::STAGE_ROUTE, axum::routing::post(move || async move { compiler.notified().await }))
-        .route("/never", get(std::future::pending::<&'static str>));
-    let router = rest::layers::add_middleware(routes, &rig.app);
+    let mut routes = Routes::default();
+    routes.add(Method::POST, rest::serve::STAGE_ROUTE, Right::Public, move || async move { compiler.notified().await });
+    routes.add(Method::GET, "/never", Right::Public, std::future::pending::<&'static str>);
+    let router = rest::serve::router(routes, &rig.app);
     let stage = ask(&router, Request::post("/v1/policies/ban").body(Body::empty()).unwrap());
     let (staged, ()) = tokio::join!(stage, async {
         for _ in 0..2 {

@@ -9,14 +9,14 @@ use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{ConnectInfo, Path};
 use axum::http::{Method, Request, StatusCode};
 use axum::response::Response;
-use axum::routing::{any, get};
 use futures_util::{FutureExt as _, StreamExt as _};
 use kernel::operator::names::OperatorRole;
 use net::listen::http::ConnectionCloser;
 use parking_lot::Mutex;
-use rest::App;
+use rest::access::Right;
 use rest::capacity::{Capacity, SMALL_BYTES, UNSENT_BYTES};
-use rest::layers::{RESPONSE_TIMEOUT, add_middleware};
+use rest::serve::{self, RESPONSE_TIMEOUT};
+use rest::{App, Routes};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
@@ -133,8 +133,10 @@ async fn the_reads_of_requests_and_downloads_wait_in_the_queue_of_their_address(
         let read = read.clone();
         move |client| async move { Body::from_stream(read(client).map(|read| read.map_err(|_| "busy")).into_stream()) }
     };
-    let routes = Router::new().route("/read/{client}", get(read)).route("/download/{client}", get(download));
-    let router = add_middleware(routes, &app);
+    let mut routes = Routes::default();
+    routes.add(Method::GET, "/read/{client}", Right::Public, read);
+    routes.add(Method::GET, "/download/{client}", Right::Public, download);
+    let router = serve::router(routes, &app);
 
     for route in ["read", "download"] {
         let running = app.capacity.explanations.take_all();
@@ -153,8 +155,11 @@ async fn the_reads_of_requests_and_downloads_wait_in_the_queue_of_their_address(
 #[tokio::test]
 async fn an_address_that_does_not_read_gives_way_with_its_large_responses() {
     let rig = Rig::new().await;
-    let routes = Router::new().route("/{bytes}", any(async |Path(bytes): Path<usize>| vec![0_u8; bytes]));
-    let router = add_middleware(routes, &App { response_timeout: RESPONSE_TIMEOUT, ..rig.app.clone() });
+    let mut routes = Routes::default();
+    for method in [Method::GET, Method::POST] {
+        routes.add(method, "/{bytes}", Right::Public, async |Path(bytes): Path<usize>| vec![0_u8; bytes]);
+    }
+    let router = serve::router(routes, &App { response_timeout: RESPONSE_TIMEOUT, ..rig.app.clone() });
     let of = |client, bytes: usize| from(client, &format!("/{bytes}"));
 
     // No response is too large to be sent.

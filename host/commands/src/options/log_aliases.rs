@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn the_crate_node_stands_for_all_roles() {
-        for module in ["follower::role::link", "supernode::rounds::leader", "rest::layers", "net::listen::http"] {
+        for module in ["follower::role::link", "supernode::rounds::leader", "rest::serve", "net::listen::http"] {
             assert!(logs("node=debug,warn", module, Level::DEBUG), "{module}");
         }
         assert!(!logs("node=debug,warn", "raft::group", Level::INFO));

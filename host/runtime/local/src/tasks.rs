@@ -197,7 +197,7 @@ impl Tasks {
 }
 
 /// Runs a future. If it panics, returns the text of the panic as an error.
-async fn catch_panic<T>(future: impl Future<Output = T>) -> Result<T, String> {
+pub async fn catch_panic<T>(future: impl Future<Output = T>) -> Result<T, String> {
     let mut future = pin!(future);
     poll_fn(move |cx| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(cx))) {
         Ok(Poll::Pending) => Poll::Pending,

@@ -113,7 +113,7 @@ pub async fn submit(
     request: Request,
 ) -> Result<Response, Problem> {
     let part = &part;
-    // The middleware lets the pages of allowed origins through to this route, but only for signed records.
+    // `rest::serve` lets the pages of allowed origins through to this route, but only for signed records.
     let same_site = reject_cross_site(&request);
     let body = body(request, BODY_BYTES).await.map_err(|problem| match problem.code {
         Code::BodyTooLarge => too_large(None),

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use api::problem::{Code, Problem};
 use axum::Router;
+use axum::http::Method;
 use store::StoreError;
 
-use crate::access::{AdminAuth, Caller, guard, whoami};
+use crate::access::{AdminAuth, Caller, Right, whoami};
 use crate::capacity::Capacity;
 use crate::route_table::{Route, RouteTable};
-use crate::short_names::add_short_names;
 use crate::{
-    Context, console, cors, directory, events, health, layers, metrics, other_roles, profiling, records, route, status,
+    Context, console, cors, directory, events, health, metrics, other_roles, profiling, records, route, serve, status,
     watch,
 };
 
@@ -54,20 +54,20 @@ impl AsRef<Self> for App {
 
 impl App {
     pub fn new(context: Arc<Context>, admin: AdminAuth) -> Self {
-        Self { context, admin, response_timeout: layers::RESPONSE_TIMEOUT, capacity: Arc::default() }
+        Self { context, admin, response_timeout: serve::RESPONSE_TIMEOUT, capacity: Arc::default() }
     }
 
     pub fn context(&self) -> &Context {
         &self.context
     }
 
-    /// All routes of the node, with their middleware.
+    /// All routes of the node.
     pub fn router(&self) -> Router {
         static SHARED: LazyLock<RouteTable<App>> = LazyLock::new(|| RouteTable::new(ROUTES));
-        let served = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
-        let router = guard::protect(other_roles::add_refusals(served, self), self);
-        let router = router.route(console::FILE_ROUTE, axum::routing::get(console::file));
-        add_short_names(layers::add_middleware(router, self))
+        let mut routes = SHARED.with_state(self.clone()).merge(Arc::clone(&self.context.part).routes(self));
+        other_roles::add_refusals(&mut routes, self);
+        routes.add(Method::GET, console::FILE_ROUTE, Right::Public, console::file);
+        serve::router(routes, self)
     }
 
     /// The routes of all listeners.

@@ -17,13 +17,12 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use super::layers::REQUEST_ID;
-use super::{idempotency, repeats};
+use super::{idempotency, repeats, request_id};
 
 /// How long a browser remembers which requests are allowed.
 const MAX_AGE: Duration = Duration::from_secs(3_600);
 
-/// Marks the submission of a record by a page of an allowed origin. The middleware lets it pass, so its handler must
+/// Marks the submission of a record by a page of an allowed origin. [`serve`](crate::serve) lets it pass, so its handler must
 /// reject an unsigned body from another site.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SubmissionOfAllowedPage;
@@ -58,7 +57,7 @@ pub fn allow_origins(routes: Router, origins: &[String]) -> Router {
             HeaderName::from_static(NOTE_HEADER),
             HeaderName::from_static(POOL_HEADER),
             HeaderName::from_static(READ_HEADER),
-            REQUEST_ID,
+            request_id::HEADER,
             repeats::HEADER,
         ])
         .max_age(MAX_AGE);

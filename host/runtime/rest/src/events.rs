@@ -27,7 +27,7 @@ use super::input::QueryParams;
 use crate::metrics::Metrics;
 use crate::requester::Requester;
 
-/// Path of the route. The `layers` module leaves it out of the metric of response times.
+/// Path of the route. The metric of response times leaves it out.
 pub const ROUTE: &str = "/v1/events";
 /// Maximum number of events buffered for one client.
 const BUFFERED_EVENTS: usize = 16;

@@ -48,7 +48,7 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     json_input::parse_object(bytes).map_err(|error| error.to_string())
 }
 
-/// Reads the complete body of a request, of at most `limit` bytes. The [`layers`](crate::layers) end a request whose
+/// Reads the complete body of a request, of at most `limit` bytes. [`serve`](crate::serve) ends a request whose
 /// body stalls.
 pub async fn body(request: Request, limit: usize) -> Result<Bytes, Problem> {
     let too_large = || {

@@ -1,10 +1,10 @@
-//! The part of the REST API that every role has: its middleware, the console, and the routes of status, health,
+//! The part of the REST API that every role has: the steps of a request, the console, and the routes of status, health,
 //! metrics, events and records.
 //!
 //! A role implements [`Part`]. It brings its own routes as a [`RouteTable`], and its answers to the shared ones.
 //! [`App::routers`] combines both. A route of another role gives an error that names a node to ask.
 //!
-//! A request passes the [`layers`], which limit the number and the duration of requests. Handlers read it through
+//! Every request passes [`serve`], which limits the number and the duration of requests. Handlers read it through
 //! [`input`] and [`access`], and do slow work within the [`requester`]'s share of the [`capacity`].
 //! Every error is an [`api::problem::Problem`].
 //!
@@ -17,6 +17,7 @@
 pub mod access;
 pub mod admin_socket;
 mod app;
+mod body;
 pub mod bus;
 pub mod capacity;
 pub mod compression;
@@ -32,7 +33,6 @@ mod health;
 pub mod hook_test;
 pub mod idempotency;
 pub mod input;
-pub mod layers;
 pub mod metrics;
 mod other_roles;
 pub mod paging;
@@ -41,8 +41,10 @@ pub mod profiling;
 pub mod records;
 mod refusal_log;
 pub mod repeats;
+mod request_id;
 pub mod requester;
 mod route_table;
+pub mod serve;
 pub mod short_ids;
 mod short_names;
 pub mod signed;

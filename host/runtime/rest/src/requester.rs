@@ -42,7 +42,7 @@ impl Requester {
     }
 
     /// The client of a request. With `checks_token`, an operator's token gives it the reserve.
-    async fn of(app: &App, request: &Parts, checks_token: bool) -> Self {
+    async fn of(app: &App, request: &mut Parts, checks_token: bool) -> Self {
         let address = request.extensions.get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(address)| address.ip());
         let closer = request.extensions.get::<ConnectionCloser>();
         let is_socket = request.extensions.get::<OperatorAuth>().is_some();
@@ -57,7 +57,12 @@ impl Requester {
 
         // This only chooses the reserve, and must not wait for a leader. The guard of the route reports a wrong token.
         let operator = requester.clone().scope(OperatorAuth::by_token(app, &request.headers, ReadLevel::Local)).await;
-        Self { client: Client::new(address, matches!(operator, Ok(Some(_)))), ..requester }
+        let client = Client::new(address, matches!(operator, Ok(Some(_))));
+        // The admin token does not depend on the state, so the guard need not hash it again.
+        if let Ok(Some(admin @ OperatorAuth::AdminToken(_))) = operator {
+            request.extensions.insert(admin);
+        }
+        Self { client, ..requester }
     }
 
     /// Lets `work` use the shares of this client, for example in a task that a request has started.
@@ -83,8 +88,8 @@ pub(crate) async fn serve<F: Future<Output = Result<Response, Problem>>>(
     is_exempt: bool,
     respond: impl FnOnce(Request) -> F,
 ) -> Result<Response, Problem> {
-    let (parts, body) = request.into_parts();
-    let requester = Requester::of(app, &parts, !is_exempt).await;
+    let (mut parts, body) = request.into_parts();
+    let requester = Requester::of(app, &mut parts, !is_exempt).await;
     let request = Request::from_parts(parts, body);
     if is_exempt {
         return requester.scope(respond(request)).await;

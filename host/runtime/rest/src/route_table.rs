@@ -1,11 +1,11 @@
 //! Lists of routes. Every route is declared together with its right and its description, so none is unprotected and
 //! `openapi.json` is complete.
 
-use axum::Router;
-use axum::extract::{Request, State};
+use std::sync::Arc;
+
+use axum::extract::Request;
 use axum::http::Method;
 use axum::response::Response;
-use axum::routing::{MethodFilter, on};
 use futures_util::future::BoxFuture;
 use serde_json::json;
 use utoipa::openapi::security::SecurityRequirement;
@@ -30,9 +30,11 @@ macro_rules! route {
     }};
 }
 
-/// All handlers reach axum as this one type. Otherwise the compiler would build axum's services for each handler, and
-/// prove in each of their functions that the whole state of a super is `Sync`.
+/// All handlers have this one type. Otherwise the compiler would build axum's services for each handler, and prove in
+/// each of their functions that the whole state of a super is `Sync`.
 type Handler<S> = fn(Request, S) -> BoxFuture<'static, Response>;
+/// A handler with its state.
+type BoundHandler = Arc<dyn Fn(Request) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// A handler with its right and its description.
 pub struct Route<S> {
@@ -52,7 +54,7 @@ impl<S> Route<S> {
     fn describe(&self) -> OpenApi {
         let mut api = (self.declaration)();
         for (path, item) in &mut api.paths.paths {
-            for (method, _, operation) in declared_operations(item) {
+            for (method, operation) in declared_operations(item) {
                 describe_right(self.right, operation);
                 if method != Method::GET {
                     describe_if_match(path, operation);
@@ -74,56 +76,51 @@ fn describe_right(right: Right, operation: &mut path::Operation) {
 }
 
 /// The operations of a path, for the methods that the API uses.
-fn declared_operations(
-    item: &mut path::PathItem,
-) -> impl Iterator<Item = (Method, MethodFilter, &mut path::Operation)> {
+fn declared_operations(item: &mut path::PathItem) -> impl Iterator<Item = (Method, &mut path::Operation)> {
     let methods = [
-        (Method::GET, MethodFilter::GET, item.get.as_mut()),
-        (Method::PUT, MethodFilter::PUT, item.put.as_mut()),
-        (Method::POST, MethodFilter::POST, item.post.as_mut()),
-        (Method::DELETE, MethodFilter::DELETE, item.delete.as_mut()),
+        (Method::GET, item.get.as_mut()),
+        (Method::PUT, item.put.as_mut()),
+        (Method::POST, item.post.as_mut()),
+        (Method::DELETE, item.delete.as_mut()),
     ];
-    methods.into_iter().filter_map(|(method, filter, operation)| Some((method, filter, operation?)))
+    methods.into_iter().filter_map(|(method, operation)| Some((method, operation?)))
 }
 
-/// One method of one path, and who may call it.
-#[derive(Clone, Debug)]
-pub(crate) struct Operation {
+/// One method of one path, who may call it, and its handler.
+#[derive(Clone)]
+pub(crate) struct Operation<H = BoundHandler> {
     pub(crate) path: String,
     pub(crate) method: Method,
     pub(crate) right: Right,
-    /// The parameters of its query; `None` for a route of another role, which is refused in any case.
+    /// The parameters of its query; `None` if it takes any.
     pub(crate) parameters: Option<Vec<String>>,
+    pub(crate) handler: H,
 }
 
 /// Handlers that still need their state. The listeners and the nodes of a process share one table.
-pub struct RouteTable<S> {
-    router: Router<S>,
-    operations: Vec<Operation>,
-}
+pub struct RouteTable<S>(Vec<Operation<Handler<S>>>);
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
-        let mut router = Router::new();
         let mut operations = Vec::new();
         for &Route { right, handler, declaration } in routes {
             for (path, mut item) in declaration().paths.paths {
-                for (method, filter, operation) in declared_operations(&mut item) {
-                    router = router.route(
-                        &path,
-                        on(filter, move |State(state): State<S>, request: Request| handler(request, state)),
-                    );
+                for (method, operation) in declared_operations(&mut item) {
                     let parameters = Some(query_parameters(operation));
-                    operations.push(Operation { path: path.clone(), method, right, parameters });
+                    operations.push(Operation { path: path.clone(), method, right, parameters, handler });
                 }
             }
         }
-
-        Self { router, operations }
+        Self(operations)
     }
 
     pub fn with_state(&self, state: S) -> Routes {
-        Routes { router: self.router.clone().with_state(state), operations: self.operations.clone() }
+        let bind = |Operation { path, method, right, parameters, handler }: Operation<Handler<S>>| {
+            let state = state.clone();
+            let handler: BoundHandler = Arc::new(move |request| handler(request, state.clone()));
+            Operation { path, method, right, parameters, handler }
+        };
+        Routes(self.0.iter().cloned().map(bind).collect())
     }
 }
 
@@ -148,14 +145,27 @@ pub fn describe<S>(routes: &[Route<S>]) -> OpenApi {
 
 /// Handlers with their state.
 #[derive(Default)]
-pub struct Routes {
-    pub(crate) router: Router,
-    /// What they serve.
-    pub(crate) operations: Vec<Operation>,
-}
+pub struct Routes(pub(crate) Vec<Operation>);
 
 impl Routes {
-    pub fn merge(self, other: Self) -> Self {
-        Self { router: self.router.merge(other.router), operations: [self.operations, other.operations].concat() }
+    pub fn merge(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    /// Adds a handler that has no declaration of its own.
+    pub fn add<T: 'static>(
+        &mut self,
+        method: Method,
+        path: &str,
+        right: Right,
+        handler: impl axum::handler::Handler<T, ()>,
+    ) {
+        let handler: BoundHandler = Arc::new(move |request| Box::pin(handler.clone().call(request, ())));
+        self.0.push(Operation { path: path.to_owned(), method, right, parameters: None, handler });
+    }
+
+    pub(crate) fn has(&self, method: &Method, path: &str) -> bool {
+        self.0.iter().any(|operation| operation.method == method && operation.path == path)
     }
 }

@@ -1,22 +1,20 @@
-//! Short names for the three basic reads. They are replaced before a request is routed, so rights, limits and metrics
-//! know only the routes under `/v1`.
+//! Short names for the three basic reads. Rights, limits, handlers and metrics know only the routes under `/v1`.
 
-use axum::Router;
-use axum::extract::Request;
 use axum::http::Uri;
-use tower::ServiceExt as _;
 
 const NAMES: [(&str, &str); 3] =
     [("/get_follower_queue", "/v1/followers/queue"), ("/node_info", "/v1/nodes"), ("/get_rewards", "/v1/rewards")];
 
-/// Lets the routes answer under their short names too.
-pub(crate) fn add_short_names(routes: Router) -> Router {
-    Router::new().fallback_service(routes.map_request(|mut request: Request| {
-        if let Some(uri) = full_uri(request.uri()) {
-            *request.uri_mut() = uri;
-        }
-        request
-    }))
+/// The short name of a route, if it has one.
+pub(crate) fn of(route: &str) -> Option<&'static str> {
+    NAMES.into_iter().find(|(_, full)| *full == route).map(|(name, _)| name)
+}
+
+/// Replaces a short name with its route.
+pub(crate) fn expand(uri: &mut Uri) {
+    if let Some(full) = full_uri(uri) {
+        *uri = full;
+    }
 }
 
 fn full_uri(uri: &Uri) -> Option<Uri> {

@@ -11,13 +11,15 @@ use axum::Router;
 use axum::extract::Request;
 use axum::http::Method;
 use axum::response::{IntoResponse as _, Response};
+use net::listen::http::ConnectionRoutes;
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 
 use super::Routers;
-use super::layers::{RESPONSE_TIMEOUT, omitted_body};
+use super::body::omitted_body;
+use super::serve::RESPONSE_TIMEOUT;
 
 /// The routes of a node that may still be starting. Clones share their state.
 #[derive(Clone, Default)]
@@ -42,13 +44,14 @@ impl StartupRouter {
         let _already_set = self.inner.routes.set(routes);
     }
 
-    /// The router for HTTP/1.
-    pub fn tcp(&self) -> Router {
-        self.router(|routes| &routes.tcp)
-    }
-
-    pub fn grpc(&self) -> Router {
-        self.router(|routes| &routes.grpc)
+    /// The routes for a new connection. After the start, they are the node's own, so a request is routed only once.
+    pub fn for_connection(&self) -> ConnectionRoutes {
+        match self.inner.routes.get() {
+            Some(routes) => ConnectionRoutes { rest: routes.tcp.clone(), grpc: routes.grpc.clone() },
+            None => {
+                ConnectionRoutes { rest: self.router(|routes| &routes.tcp), grpc: self.router(|routes| &routes.grpc) }
+            }
+        }
     }
 
     fn router(&self, select: fn(&Routers) -> &Router) -> Router {
@@ -94,19 +97,20 @@ mod tests {
 
     async fn ask(router: &StartupRouter, path: &str) -> StatusCode {
         let request = Request::get(path).body(Body::empty()).unwrap();
-        router.tcp().oneshot(request).await.into_response().status()
+        router.for_connection().rest.oneshot(request).await.into_response().status()
     }
 
     #[tokio::test]
     async fn a_response_to_head_has_the_true_length_or_none() {
         let router = StartupRouter::default();
+        let early = router.for_connection().rest;
         let routes = Router::new()
             .route("/known", get(|| async { "abc" }))
             .route("/unknown", get(|| async { Body::from_stream(Body::from("abc").into_data_stream()) }));
         router.set_routes(Routers { tcp: routes.clone(), grpc: Router::new(), socket: routes });
 
         for (path, length) in [("/known", Some("3")), ("/unknown", None)] {
-            let response = router.tcp().oneshot(Request::head(path).body(Body::empty()).unwrap()).await.unwrap();
+            let response = early.clone().oneshot(Request::head(path).body(Body::empty()).unwrap()).await.unwrap();
             assert_eq!(response.headers().get("content-length").map(|value| value.to_str().unwrap()), length, "{path}");
         }
     }
@@ -123,13 +127,11 @@ mod tests {
             "times out while the node is starting"
         );
 
-        let waiting = tokio::spawn({
-            let router = router.clone();
-            async move { ask(&router, "/v1/status").await }
-        });
+        let request = Request::get("/v1/status").body(Body::empty()).unwrap();
+        let waiting = tokio::spawn(router.for_connection().rest.oneshot(request));
         let routes = Router::new().route("/v1/status", get(|| async { "started" }));
         router.set_routes(Routers { tcp: routes.clone(), grpc: Router::new(), socket: routes });
-        assert_eq!(waiting.await.unwrap(), StatusCode::OK);
+        assert_eq!(waiting.await.unwrap().unwrap().status(), StatusCode::OK);
         assert_eq!(ask(&router, "/readyz").await, StatusCode::NOT_FOUND, "the node's own routes answer");
     }
 }

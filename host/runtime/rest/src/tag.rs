@@ -9,7 +9,7 @@
 //! compression, or in the number of the round.
 
 use api::problem::{Code, Problem};
-use axum::extract::{FromRequestParts, MatchedPath, Request};
+use axum::extract::{FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use axum::response::Response;
@@ -18,7 +18,7 @@ use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{SchemaType, Type};
 use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 
-use crate::layers::omitted_body;
+use crate::body::omitted_body;
 
 /// Routes whose changes support `If-Match`.
 const IF_MATCH_ROUTES: [&str; 12] = [
@@ -150,11 +150,10 @@ impl<S: Sync> FromRequestParts<S> for IfNoneMatch {
 }
 
 /// Rejects `If-Match` on routes that would ignore it.
-pub(crate) fn reject_unused_if_match(request: &Request) -> Result<(), Problem> {
-    let route = request.extensions().get::<MatchedPath>().map(MatchedPath::as_str);
+pub(crate) fn reject_unused_if_match(route: &str, request: &Request) -> Result<(), Problem> {
     let is_unused = !request.method().is_safe()
         && request.headers().contains_key(header::IF_MATCH)
-        && route.is_some_and(|route| !IF_MATCH_ROUTES.contains(&route));
+        && !IF_MATCH_ROUTES.contains(&route);
     if is_unused {
         return Err(Problem::new(Code::BadIfMatch, "this route does not support If-Match"));
     }

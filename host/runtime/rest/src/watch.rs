@@ -36,7 +36,7 @@ mod position;
 mod remark;
 mod source;
 
-/// Path of the route. The `layers` module leaves it out of the metric of response times.
+/// Path of the route. The metric of response times leaves it out.
 pub const ROUTE: &str = "/v1/records/watch";
 /// Maximum number of records buffered for one client.
 const BUFFERED_RECORDS: usize = 16;

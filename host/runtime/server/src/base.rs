@@ -192,9 +192,9 @@ impl Base {
         let proxies = self.config.trusted_proxies.clone().into();
         let gate = HttpGate::new(proxies, rest_limits(self.descriptors), self.metrics.connections_refused.clone());
 
-        let router = self.startup_router.tcp();
-        let grpc = self.startup_router.grpc();
-        let served = serve_https(rest, gate, self.access.certificate.clone(), router, grpc, self.tasks.draining());
+        let router = self.startup_router.clone();
+        let routes = Box::new(move || router.for_connection());
+        let served = serve_https(rest, gate, self.access.certificate.clone(), routes, self.tasks.draining());
         self.on_request_runtime(|| self.tasks.spawn("REST", infallible(served)));
 
         // A super raises an alert instead.

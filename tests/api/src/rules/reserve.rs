@@ -5,8 +5,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::http::Request;
 use rest::App;
-use rest::layers::RESPONSE_TIMEOUT;
 use rest::requester::Requester;
+use rest::serve::RESPONSE_TIMEOUT;
 use tower::ServiceExt as _;
 
 use super::{Operation, assert_none, samples};

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::body::{Body, Bytes};
 use axum::http::Request;
 use rest::App;
-use rest::layers::RESPONSE_TIMEOUT;
+use rest::serve::RESPONSE_TIMEOUT;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 

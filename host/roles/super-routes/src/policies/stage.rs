@@ -27,7 +27,7 @@ use kernel::{Command, Digest, NodeId, OperateOnce, Operation};
 use policy::{Admitted, Findings};
 use rest::capacity::blocking;
 use rest::input::{QueryParams, body};
-use rest::layers::STAGE_ROUTE;
+use rest::serve::STAGE_ROUTE;
 use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;

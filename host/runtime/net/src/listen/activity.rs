@@ -3,9 +3,11 @@
 //! The rules are the same for HTTP/1 and HTTP/2. The body of a request is no concern of the connection: the routes
 //! limit it, because they can answer with an error.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::http_gate::HttpLimits;
@@ -50,6 +52,8 @@ struct State {
     awaited_bytes: usize,
     idle_timeout: Duration,
     idle_mark: Option<IdleMark>,
+    /// When [`Activity::expired`] looks at the deadline again, unless it is woken.
+    next_check: Option<Instant>,
 }
 
 impl State {
@@ -120,12 +124,18 @@ impl State {
 
 /// The activity of one connection. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct Activity(watch::Sender<State>);
+pub(super) struct Activity(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    state: Mutex<State>,
+    has_earlier_deadline: Notify,
+}
 
 impl Activity {
     /// Starts the time for the first request. `idle_mark` belongs to the connection's share, if it has one.
     pub(super) fn new(limits: &HttpLimits, idle_mark: Option<IdleMark>) -> Self {
-        Self(watch::Sender::new(State {
+        let state = Mutex::new(State {
             calls: 0,
             unsent: 0,
             is_blocked: false,
@@ -135,7 +145,9 @@ impl Activity {
             awaited_bytes: BYTES_BEFORE_REQUEST,
             idle_timeout: limits.idle_timeout,
             idle_mark,
-        }))
+            next_check: None,
+        });
+        Self(Arc::new(Shared { state, has_earlier_deadline: Notify::new() }))
     }
 
     /// Wraps the connection's socket. It belongs below TLS, whose buffers would hide the progress.
@@ -158,34 +170,38 @@ impl Activity {
     }
 
     pub(super) fn idle_timeout(&self) -> Duration {
-        self.0.borrow().idle_timeout
+        self.0.state.lock().idle_timeout
     }
 
     /// How long the client may still need for the bytes that are written.
     pub(super) fn time_to_read(&self) -> Duration {
-        self.0.borrow().reading.left()
+        self.0.state.lock().reading.left()
     }
 
     /// Waits until the connection has waited too long.
     pub(super) async fn expired(&self) -> Expiry {
-        let mut state = self.0.subscribe();
         loop {
-            let deadline = state.borrow_and_update().deadline();
+            let deadline = {
+                let mut state = self.0.state.lock();
+                state.next_check = state.deadline().map(|(at, _)| at);
+                state.deadline()
+            };
+            let woken = self.0.has_earlier_deadline.notified();
             match deadline {
                 Some((at, expiry)) if at <= Instant::now() => return expiry,
-                Some((at, _)) => drop(timeout_at(at, state.changed()).await),
-                None => drop(state.changed().await),
+                Some((at, _)) => drop(timeout_at(at, woken).await),
+                None => woken.await,
             }
         }
     }
 
-    /// Wakes [`Self::expired`] only for an earlier deadline. It finds a later one when the old one has passed.
+    /// Wakes [`Self::expired`] only if its next check would be too late. So most requests cost no timer.
     fn update(&self, change: impl FnOnce(&mut State)) {
-        self.0.send_if_modified(|state| {
-            let before = state.deadline();
-            state.apply(change);
-            state.deadline().is_some_and(|(at, _)| before.is_none_or(|(earlier, _)| at < earlier))
-        });
+        let mut state = self.0.state.lock();
+        state.apply(change);
+        if state.deadline().is_some_and(|(at, _)| state.next_check.is_none_or(|check| at < check)) {
+            self.0.has_earlier_deadline.notify_one();
+        }
     }
 }
 

@@ -153,16 +153,16 @@ pub fn serve_http(
     grpc: Router,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
-    serve_https(listener, gate, None, router, grpc, stop)
+    let routes = ConnectionRoutes { rest: router, grpc };
+    serve_https(listener, gate, None, Box::new(move || routes.clone()), stop)
 }
 
-/// Like [`serve_http`], but only over TLS if there is a certificate.
+/// Like [`serve_http`], but only over TLS if there is a certificate. `routes` is called for each connection.
 pub fn serve_https(
     listener: TcpListener,
     gate: Arc<HttpGate>,
     certificate: Option<ServedCertificate>,
-    router: Router,
-    grpc: Router,
+    routes: Box<dyn Fn() -> ConnectionRoutes + Send + Sync>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     let shared_gate = Arc::clone(&gate);
@@ -175,8 +175,7 @@ pub fn serve_https(
         limit_unsent(&socket);
         let activity = Activity::new(&gate.limits_for(address.ip()), Some(share.idle_mark()));
         let peer = Peer { address, gate: Arc::clone(&gate), must_close: must_close.clone() };
-        let routes = Routes { rest: router.clone(), grpc: grpc.clone() };
-        let serving = serve_socket(socket, peer, certificate.clone(), routes, activity, stopping.clone());
+        let serving = serve_socket(socket, peer, certificate.clone(), routes(), activity, stopping.clone());
         // Without the box, the task would have room for this large future twice.
         let serving = Box::pin(serving);
         Some(async move {
@@ -191,9 +190,11 @@ pub fn serve_https(
     Box::pin(accept_all(listener, stop, admit, is_crowded, move || gate.count_exhausted()))
 }
 
-struct Routes {
-    rest: Router,
-    grpc: Router,
+/// What a connection serves.
+#[derive(Clone, Debug)]
+pub struct ConnectionRoutes {
+    pub rest: Router,
+    pub grpc: Router,
 }
 
 /// Serves one connection, after its TLS handshake if there is a certificate.
@@ -201,7 +202,7 @@ async fn serve_socket(
     socket: TcpStream,
     peer: Peer,
     certificate: Option<ServedCertificate>,
-    routes: Routes,
+    routes: ConnectionRoutes,
     activity: Activity,
     stop: CancellationToken,
 ) {
@@ -219,7 +220,7 @@ async fn serve_socket(
 }
 
 /// Serves a metered connection. Its first bytes tell the version of HTTP.
-async fn serve_stream<I>(mut io: I, peer: Peer, routes: Routes, activity: Activity, stop: CancellationToken)
+async fn serve_stream<I>(mut io: I, peer: Peer, routes: ConnectionRoutes, activity: Activity, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
@@ -253,7 +254,7 @@ fn is_grpc<B>(request: &Request<B>) -> bool {
 }
 
 /// Serves HTTP/2 on one connection until it ends or expires. After `stop`, only calls in progress are served.
-async fn serve_http2<I>(io: I, peer: Peer, routes: Routes, activity: &Activity, stop: CancellationToken)
+async fn serve_http2<I>(io: I, peer: Peer, routes: ConnectionRoutes, activity: &Activity, stop: CancellationToken)
 where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {

@@ -1,17 +1,12 @@
 //! Checks the right of a route before its handler runs, and again while its response is streamed.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use api::problem::{Code, Problem};
-use axum::Router;
 use axum::body::{Body, HttpBody as _};
-use axum::extract::{MatchedPath, Request, State};
-use axum::http::Method;
-use axum::middleware::{Next, from_fn_with_state};
+use axum::http::request::Parts;
 use axum::response::Response;
 use config::Role;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
@@ -20,65 +15,34 @@ use kernel::operator::names::{OperatorError, OperatorRole};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Caller, OperatorAuth, Right};
+use crate::App;
 use crate::input::ReadLevel;
-use crate::parameters::reject_undeclared;
-use crate::route_table::Operation;
-use crate::tag::reject_unused_if_match;
-use crate::{App, Routes};
 
 /// How often the token of a stream or download is checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-struct Guard {
-    app: App,
-    by_path: BTreeMap<String, Vec<Operation>>,
-}
-
-/// Lets only those requests through to the routes that have the declared right and parameters.
-pub(crate) fn protect(Routes { router, operations }: Routes, app: &App) -> Router {
-    let mut by_path = BTreeMap::<_, Vec<_>>::new();
-    for operation in operations {
-        by_path.entry(operation.path.clone()).or_default().push(operation);
-    }
-    router.route_layer(from_fn_with_state(Arc::new(Guard { app: app.clone(), by_path }), check_right))
-}
-
-impl Guard {
-    fn operation_of(&self, request: &Request) -> Option<&Operation> {
-        let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
-        let operations = request.extensions().get::<MatchedPath>().and_then(|path| self.by_path.get(path.as_str()));
-        operations.into_iter().flatten().find(|operation| operation.method == method)
-    }
-}
-
-async fn check_right(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Result<Response, Problem> {
-    reject_unused_if_match(&request)?;
-
-    let app = &guard.app;
-    let operation = guard.operation_of(&request);
-    // A handler that no operation describes is for admins only.
-    let right = operation.map_or(Right::Admin, |operation| operation.right);
-    let run = |request: Request| async move {
-        operation.map_or(Ok(()), |operation| reject_undeclared(operation, request.uri()))?;
-        Ok::<_, Problem>(next.run(request).await)
-    };
-
+/// Fails unless the client has the right. Returns the operator if the right needs one.
+pub(crate) async fn authorize(app: &App, right: Right, parts: &mut Parts) -> Result<Option<OperatorAuth>, Problem> {
     if right.role(app.context.public_reads).is_none() {
-        return run(request).await;
+        return Ok(None);
+    }
+    if right == Right::Own && Caller::of(app, parts).await?.key().is_some() {
+        return Ok(None);
     }
 
-    let (mut parts, body) = request.into_parts();
-    if right == Right::Own && Caller::of(app, &mut parts).await?.key().is_some() {
-        return run(Request::from_parts(parts, body)).await;
-    }
-    let operator = require(OperatorAuth::of(app, &mut parts).await?, right).map_err(|problem| {
+    require(OperatorAuth::of(app, parts).await?, right).map(Some).map_err(|problem| {
         // Only supers know named operators, so the command line must not advise their tokens elsewhere.
         problem.with("named_tokens", app.context.role == Role::Super)
-    })?;
+    })
+}
 
-    let is_read = parts.method.is_safe();
-    let response = run(Request::from_parts(parts, body)).await?;
-
+/// Lets a response through only as long as the operator's token is valid.
+pub(crate) async fn check_again(
+    app: &App,
+    operator: OperatorAuth,
+    is_read: bool,
+    response: Response,
+) -> Result<Response, Problem> {
     // The state may have advanced since the check, for example on a super that catches up. For a change, `apply` checks
     // the token again.
     if is_read && let Some(named) = operator.named() {

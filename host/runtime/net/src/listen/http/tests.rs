@@ -43,7 +43,7 @@ fn connect(bytes_per_s: usize, proxies: TrustedProxies) -> (DuplexStream, JoinHa
     let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
     let peer = Peer { address: ([192, 0, 2, 1], 1).into(), gate, must_close: CancellationToken::new() };
     let activity = Activity::new(&HttpLimits::REST, None);
-    let routes = Routes { rest: router(), grpc: Router::new() };
+    let routes = ConnectionRoutes { rest: router(), grpc: Router::new() };
     let serving = serve_stream(activity.clone().meter(node_end), peer, routes, activity, CancellationToken::new());
     let opened = Instant::now();
     (client_end, tokio::spawn(serving.map(move |()| opened.elapsed().as_secs())))
