@@ -17,6 +17,8 @@ pub struct Properties {
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
     pub consent: Consent,
+    /// Whether it can change so many members that readers should not wait for it.
+    pub is_large: bool,
 }
 
 /// The lowest role that may make a decision. [`role_for`](crate::State::role_for) resolves the cases
@@ -205,7 +207,11 @@ impl Operation {
             Self::AddOperator { .. } => (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody),
             Self::RevokeOperator(_) => (Admin, None, Assumed(Feature::NamedOperators), Allowed, Kept, Nobody),
         };
-        Properties { role, target, feature, in_dispute, after_restore, consent }
+
+        let is_large = self.selected_nodes().len() > 1
+            || matches!(self, Self::SyncList(_) | Self::SetLabelTable(_) | Self::RemoveAbsentMembers { .. })
+            || matches!(self, Self::ClosePayout { .. } | Self::ClosePayoutWith(_) | Self::ReturnPayout { .. });
+        Properties { role, target, feature, in_dispute, after_restore, consent, is_large }
     }
 
     /// The newest feature that the cluster must have before a super proposes this operation.

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use std::{io, mem};
 
-use kernel::{Command, LogIndex, Operation, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
+use kernel::{Command, LogIndex, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};
 use store::{EncodedCommand, Exclusion};
@@ -36,13 +36,10 @@ pub(super) struct EntryBatch {
 }
 
 impl EntryBatch {
-    /// Whether it has an operation that can change all members of a list, a table, a payout or a selection.
-    fn has_bulk_operation(&self) -> bool {
+    fn has_large_operation(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
             let EntryPayload::Normal(command) = &entry.payload else { return false };
-            let Some(operation) = command.operation() else { return false };
-            matches!(operation, Operation::SyncList(_) | Operation::SetLabelTable(_) | Operation::ReturnPayout { .. })
-                || operation.selected_nodes().len() > 1
+            command.operation().is_some_and(|operation| operation.properties().is_large)
         })
     }
 
@@ -111,7 +108,7 @@ impl Shared {
         if batch.bytes <= SMALL_BATCH_BYTES
             && !batch.needs_checkpoint
             && !batch.has_settlement()
-            && !batch.has_bulk_operation()
+            && !batch.has_large_operation()
             && let Some(update) = self.state.try_update()
         {
             return self.apply(batch, update).map(|()| None);
@@ -125,7 +122,7 @@ impl Shared {
             self.keyframes.wait();
         }
 
-        let update = if batch.has_bulk_operation() {
+        let update = if batch.has_large_operation() {
             self.state.update_copy()
         } else if batch.has_settlement() {
             self.state.update_all_members()
