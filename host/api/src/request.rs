@@ -88,8 +88,10 @@ pub struct LiftMaintenanceBody {
     pub node: Option<String>,
     /// Public keys of several members, at most 10,000.
     pub nodes: Option<Vec<String>>,
-    /// Start of the window, ms since 1970. The default is all windows that are active or start within a round.
+    /// Start of the window, ms since 1970. Without a start or an end, the window is active or starts within a round.
     pub start_ms: Option<u64>,
+    /// End of the window, ms since 1970.
+    pub end_ms: Option<u64>,
     /// Reason for the change log, at most 200 characters.
     pub reason: String,
     /// Only check the request, and return the number of members that would change.

@@ -79,7 +79,7 @@ impl From<Rejection> for Problem {
             Rejection::UnknownNode => Self::of(Code::UnknownNode),
             Rejection::WrongRole => Self::new(
                 Code::WrongRole,
-                "a super cannot be banned, compensated or assigned a class or an endpoint, and a key can have only one role",
+                "a super cannot be banned, compensated or given maintenance, a class or an endpoint, and a key can have only one role",
             )
             .hint("name a follower, or use another key: `pingward nodes` shows each node's role"),
             Rejection::Banned { until, reason } => {

@@ -66,8 +66,13 @@ impl From<MaintenanceError> for Problem {
                     .with("node", node.to_string())
             }
             MaintenanceError::NoOperatorWindow => {
-                Self::new(Code::NoWindow, "none of these nodes has such a window of an operator")
-                    .hint("name a planned window by its start; `pingward maintenance NODE` lists the windows")
+                Self::new(Code::NoWindow, "no selected node has such a window of an operator")
+                    .hint("`pingward maintenance NODE` lists the windows; a planned one must be named by its start")
+            }
+            MaintenanceError::SeveralOperatorWindows(node) => {
+                Self::new(Code::BadWindow, format!("this matches windows of the node {node} with different reasons"))
+                    .hint("name one by its start or its end; `pingward maintenance NODE` lists the windows")
+                    .with("node", node.to_string())
             }
         }
     }

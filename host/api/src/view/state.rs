@@ -358,7 +358,9 @@ impl Subject<'_> {
         let profile = &member.profile;
 
         match state {
-            NodeState::Up | NodeState::NoTraffic | NodeState::Suspended => {
+            // The state does not record when a node that serves has left the pool.
+            NodeState::NoTraffic => None,
+            NodeState::Up | NodeState::Suspended => {
                 profile.outages.as_ref().map(|outages| outages.ended_ms).max(profile.restriction_changed_ms)
             }
             NodeState::Down

@@ -48,6 +48,15 @@ pub struct WindowRequest {
     pub end: WindowEnd,
 }
 
+/// Which windows to end, by their times in ms since 1970. Without either, those that are active or start within a round.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct WindowChoice {
+    #[n(0)]
+    pub start_ms: Option<u64>,
+    #[n(1)]
+    pub end_ms: Option<u64>,
+}
+
 /// The members that a decision changes, each with all its windows after the change.
 pub type ChangedWindows = Vec<(NodeId, Vec<OperatorWindow>)>;
 
@@ -134,11 +143,11 @@ impl State {
         Ok(Reply::Maintenance { count, window })
     }
 
-    /// The effect of ending the windows with this start, or else the current ones. Previews call this too.
+    /// The effect of ending the chosen windows. Previews call this too.
     pub fn plan_maintenance_end(
         &self,
         nodes: &[NodeId],
-        start_ms: Option<u64>,
+        choice: WindowChoice,
         now_ms: u64,
     ) -> Result<ChangedWindows, Rejection> {
         let mut changed = Vec::new();
@@ -146,8 +155,15 @@ impl State {
             let Some(member) = self.members.get(&node) else { continue };
             let before = self.windows_in_use(member);
 
+            // The end of a short reboot must not also end the window of a long repair.
+            let chosen: Vec<_> = before.iter().filter(|it| self.is_to_end(it.window, choice, now_ms)).collect();
+            let is_other_work = |a: &OperatorWindow, b: &OperatorWindow| a.reason != b.reason && a.window != b.window;
+            if chosen.iter().any(|a| chosen.iter().any(|b| is_other_work(a, b))) {
+                return Err(Rejection::Maintenance(MaintenanceError::SeveralOperatorWindows(node)));
+            }
+
             let mut after = before.clone();
-            for it in after.iter_mut().filter(|it| self.is_to_end(it.window, start_ms, now_ms)) {
+            for it in after.iter_mut().filter(|it| self.is_to_end(it.window, choice, now_ms)) {
                 it.window.end_ms = now_ms;
             }
             after.retain(|it| it.window.start_ms < it.window.end_ms);
@@ -160,25 +176,26 @@ impl State {
         if changed.is_empty() { Err(Rejection::Maintenance(MaintenanceError::NoOperatorWindow)) } else { Ok(changed) }
     }
 
-    /// Without a start, a window that was just declared for now ends too. Later ones stay, so that a repeated command
+    /// Without a time, a window that was just declared for now ends too. Later ones stay, so that a repeated command
     /// does not cancel next week's window.
-    fn is_to_end(&self, window: Window, start_ms: Option<u64>, now_ms: u64) -> bool {
-        let is_named = match start_ms {
-            Some(start_ms) => window.start_ms == start_ms,
-            None => window.start_ms <= maintenance::default_start_ms(now_ms, &self.meta),
+    fn is_to_end(&self, window: Window, choice: WindowChoice, now_ms: u64) -> bool {
+        let is_chosen = if choice == WindowChoice::default() {
+            window.start_ms <= maintenance::default_start_ms(now_ms, &self.meta)
+        } else {
+            choice.start_ms.is_none_or(|ms| ms == window.start_ms) && choice.end_ms.is_none_or(|ms| ms == window.end_ms)
         };
-        is_named && window.end_ms > now_ms
+        is_chosen && window.end_ms > now_ms
     }
 
     pub(crate) fn lift_maintenance(
         &mut self,
         nodes: &[NodeId],
-        start_ms: Option<u64>,
+        choice: WindowChoice,
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let now_ms = decision.now_ms;
-        let changed = self.plan_maintenance_end(nodes, start_ms, now_ms)?;
+        let changed = self.plan_maintenance_end(nodes, choice, now_ms)?;
 
         let count = changed.len() as u64;
         log_change(&changed, None, decision, fx);
@@ -186,7 +203,7 @@ impl State {
         let mut changes = Vec::new();
         for (node, windows) in changed {
             let before = self.members.get(&node).map(Member::operator_windows).unwrap_or_default();
-            for ended in before.iter().filter(|it| self.is_to_end(it.window, start_ms, now_ms)) {
+            for ended in before.iter().filter(|it| self.is_to_end(it.window, choice, now_ms)) {
                 let ended = OperatorWindow { window: ended.window, reason: decision.reason.into() };
                 changes.push((node, OwnerChange::OperatorMaintenanceEnded(ended)));
             }

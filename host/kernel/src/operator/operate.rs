@@ -63,7 +63,7 @@ impl State {
             Operation::Ban { node, rounds } => self.ban_nodes(&[*node], *rounds, decision, fx),
             Operation::BanNodes { nodes, rounds } => self.ban_nodes(nodes, *rounds, decision, fx),
             Operation::AddMaintenance(request) => self.add_maintenance(request, decision, fx),
-            Operation::LiftMaintenance { nodes, start_ms } => self.lift_maintenance(nodes, *start_ms, decision, fx),
+            Operation::LiftMaintenance { nodes, choice } => self.lift_maintenance(nodes, *choice, decision, fx),
             Operation::LiftNodes(nodes) => self.lift_nodes(nodes, decision, fx),
             Operation::AnswerObjection { node, accepted, reason, number } => {
                 self.answer_objection((*node, *number), *accepted, reason, decision, fx)

@@ -196,7 +196,7 @@ fn operations() -> Vec<Kind> {
         AddMaintenance: Few => add_maintenance(n),
         LiftMaintenance: Few => {
             n.decide(add_maintenance(n))?;
-            Operation::LiftMaintenance { nodes: vec![n.follower(), n.listed()], start_ms: None }
+            Operation::LiftMaintenance { nodes: vec![n.follower(), n.listed()], choice: Default::default() }
         },
 
         SetClass: Few => set_class(n),

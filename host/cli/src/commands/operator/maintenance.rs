@@ -57,7 +57,9 @@ impl Maintenance {
 /// Declare a window for any nodes, as an operator
 ///
 /// The nodes leave the pool, and the default policies give them no strikes. The window uses no quota of the owners, who
-/// cannot end it. For several nodes, a list or a label, the command shows the nodes, and asks first.
+/// cannot end it. A ban that has begun stays until `pingward bans lift` ends it.
+///
+/// For several nodes, a list or a label, the command shows the nodes, and asks first.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward maintenance add mirror.example.org --for 2h --reason \"new disks\"
@@ -119,9 +121,12 @@ impl AddMaintenance {
 struct LiftMaintenance {
     #[command(flatten)]
     selection: Selection,
-    /// Start of the windows to end; the default is all windows that are active or start within a round
+    /// Choose the window by its start; the default is one that is active or starts within a round
     #[arg(long, value_name = "TIME", value_parser = time_ms)]
     start: Option<u64>,
+    /// Choose the window by its planned end
+    #[arg(long, value_name = "TIME", value_parser = time_ms)]
+    end: Option<u64>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason)]
     reason: String,
@@ -136,7 +141,8 @@ impl LiftMaintenance {
         let Keys { node, nodes } = self.selection.confirm(&api, self.connection.output, Bans::Stay, question).await?;
 
         let dry_run = self.selection.dry_run;
-        let body = LiftMaintenanceBody { node, nodes, start_ms: self.start, reason: self.reason, dry_run };
+        let body =
+            LiftMaintenanceBody { node, nodes, start_ms: self.start, end_ms: self.end, reason: self.reason, dry_run };
         let message = |answer: &Changed| {
             let verb = if dry_run { "this would end" } else { "ended" };
             format!("{verb} the operators' maintenance of {}", subject(&self.selection, answer.changed))

@@ -13,7 +13,7 @@ use crate::members::labels::table::LabelTable;
 use crate::members::list::apply::ListSync;
 use crate::members::list::sync::ListChange;
 use crate::operator::config_file::FileReading;
-use crate::operator::maintenance::WindowRequest;
+use crate::operator::maintenance::{WindowChoice, WindowRequest};
 use crate::operator::names::OperatorRole;
 use crate::operator::page::PageChange;
 use crate::points::payout::{PayoutRequest, PayoutRow};
@@ -158,9 +158,8 @@ pub enum Operation {
     LiftMaintenance {
         #[n(0)]
         nodes: Vec<NodeId>,
-        /// The start of the windows, ms since 1970; `None` means those that are active or start within a round.
         #[n(1)]
-        start_ms: Option<u64>,
+        choice: WindowChoice,
     },
     /// Restores members to good standing; clears their strikes and the ban policy's memory of them.
     #[n(3)]

@@ -98,6 +98,9 @@ pub enum MaintenanceError {
     /// None of the members has such a window of an operator.
     #[n(9)]
     NoOperatorWindow,
+    /// A request to end maintenance matches windows of this member that are for different work.
+    #[n(10)]
+    SeveralOperatorWindows(#[n(0)] NodeId),
 }
 
 impl Settings {

@@ -31,7 +31,11 @@ fn add(world: &mut World, names: &[&str], start_ms: Option<u64>, ms: u64, reason
 }
 
 fn lift(world: &mut World, start_ms: Option<u64>) -> Result<Reply, Rejection> {
-    world.operate("done", Operation::LiftMaintenance { nodes: [node("A")].into(), start_ms }).reply
+    lift_chosen(world, WindowChoice { start_ms, end_ms: None })
+}
+
+fn lift_chosen(world: &mut World, choice: WindowChoice) -> Result<Reply, Rejection> {
+    world.operate("done", Operation::LiftMaintenance { nodes: [node("A")].into(), choice }).reply
 }
 
 fn as_owner(world: &mut World, action: OwnerAction) -> Result<Reply, Rejection> {
@@ -92,6 +96,22 @@ fn a_repeated_command_does_no_harm_and_cancels_no_later_window() {
 }
 
 #[test]
+fn the_end_of_a_reboot_leaves_the_window_of_a_repair() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    let start_ms = world.now_ms + HOUR;
+    add(&mut world, &["A"], Some(start_ms), 7 * DAY, "new disks").unwrap();
+    add(&mut world, &["A"], Some(start_ms), HOUR, "reboot").unwrap();
+
+    let unclear = Rejection::Maintenance(MaintenanceError::SeveralOperatorWindows(node("A")));
+    assert_eq!(lift(&mut world, Some(start_ms)), Err(unclear));
+    assert_eq!(member(&world).operator_windows().len(), 2);
+
+    lift_chosen(&mut world, WindowChoice { start_ms: None, end_ms: Some(start_ms + HOUR) }).unwrap();
+    let reasons: Vec<_> = member(&world).operator_windows().iter().map(|it| it.reason.as_str()).collect();
+    assert_eq!(reasons, ["new disks"]);
+}
+
+#[test]
 fn overlapping_windows_with_one_reason_stay_apart() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let [soon, tonight] = [1, 10].map(|hours| Some(world.now_ms + hours * HOUR));
@@ -139,7 +159,7 @@ fn a_large_selection_causes_only_the_event_of_the_change_log() {
 
     for (nodes, expected) in [(&all[1..], 1 + MAINTENANCE_EVENTS), (&all[..], 1)] {
         let request = WindowRequest { nodes: nodes.into(), start_ms: None, end: WindowEnd::After(HOUR) };
-        let lift = Operation::LiftMaintenance { nodes: nodes.into(), start_ms: None };
+        let lift = Operation::LiftMaintenance { nodes: nodes.into(), choice: WindowChoice::default() };
         for operation in [Operation::AddMaintenance(request), lift] {
             let outcome = world.operate("power work", operation);
             assert_eq!(outcome.events.len(), expected);

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::members::owner::maintenance::Window;
-use kernel::operator::maintenance::{WindowEnd, WindowRequest};
+use kernel::operator::maintenance::{WindowChoice, WindowEnd, WindowRequest};
 use kernel::{Feature, NodeId, Operation, Rejection, Reply};
 use rest::input::COMPENSATION_BYTES;
 use rest::parameters::{DryRunQuery, PreviewBody};
@@ -72,10 +72,12 @@ pub async fn add(
 
 /// Ends operators' maintenance windows early, or cancels planned ones.
 ///
-/// The windows of owners stay. At least one of the members must have a window to end.
+/// The windows of owners stay. At least one of the members must have a window to end. The request is refused if
+/// it matches windows of one member that differ in their reasons and times.
 #[utoipa::path(post, path = "/v1/maintenance/lift", operation_id = "lift_maintenance", tag = "operator",
     params(DryRunQuery), request_body = LiftMaintenanceBody,
-    responses((status = 200, body = Changed), (status = 409, description = "no_window")))]
+    responses((status = 200, body = Changed), (status = 400, description = "bad_window"),
+        (status = 409, description = "no_window")))]
 pub async fn lift(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -83,16 +85,16 @@ pub async fn lift(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     require_text("reason", &body.reason)?;
     let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
-    let start_ms = body.start_ms;
+    let choice = WindowChoice { start_ms: body.start_ms, end_ms: body.end_ms };
     if !body.dry_run {
-        return apply_change(&app, by, body.reason, Operation::LiftMaintenance { nodes, start_ms }).await;
+        return apply_change(&app, by, body.reason, Operation::LiftMaintenance { nodes, choice }).await;
     }
 
     app.require(Feature::OperatorMaintenance).await?;
     let now_ms = app.part.group.now_ms();
     let preview = move |state: &Cluster| -> Result<u64, Rejection> {
         state.check_reason(&body.reason)?;
-        Ok(state.plan_maintenance_end(&nodes, start_ms, now_ms)?.len() as u64)
+        Ok(state.plan_maintenance_end(&nodes, choice, now_ms)?.len() as u64)
     };
     let count = app.read(Freshness::LOCAL, preview).await?.body?;
     Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))

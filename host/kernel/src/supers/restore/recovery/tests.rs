@@ -160,7 +160,7 @@ fn the_maintenance_of_operators_returns_from_a_backup_and_from_a_later_state() {
 
     let mut later = world.clone();
     later.operate("after", add(2)).reply.unwrap();
-    later.operate("done", Operation::LiftMaintenance { nodes: vec![id(3)], start_ms: None }).reply.unwrap();
+    later.operate("done", Operation::LiftMaintenance { nodes: vec![id(3)], choice: Default::default() }).reply.unwrap();
 
     world.restore_backup(9, Some(&later));
     assert_eq!([1, 2, 3].map(|key| world.state.members[&id(key)].operator_windows().len()), [1, 1, 0]);

@@ -35,9 +35,9 @@ const declare = (node) => ({
   },
 });
 
-/** The API names windows by their start, so these are all of the operators' windows with one start. */
+/** The API names windows by their times, so these are all of the operators' windows with the same times. */
 function end(node, windows) {
-  const [{ status, start_ms }] = windows;
+  const [{ status, start_ms, end_ms }] = windows;
   const verb = status === "active" ? "End" : "Cancel";
   const line = (window) => html`<div>${period(window)}: <q>${window.reason}</q></div>`;
   return {
@@ -45,7 +45,7 @@ function end(node, windows) {
     title: `${verb} the maintenance of ${nodeName(node)}`,
     needs: "operator",
     async preview() {
-      const request = { node: node.node, start_ms };
+      const request = { node: node.node, start_ms, end_ms };
       await send("POST", "v1/maintenance/lift", { ...request, reason: "preview", dry_run: true });
       return {
         effect: html`<${Facts} of=${{ ...nodeFacts(node), [windows.length > 1 ? "Windows" : "Window"]: windows.map(line) }} />
@@ -63,6 +63,6 @@ function end(node, windows) {
 export function MaintenanceButtons({ node }) {
   const path = useRole("operator") && node.maintenance ? `v1/nodes/${node.node}/maintenance` : null;
   const all = useResource(path).data?.windows.filter(({ reason }) => reason) ?? [];
-  const first = all.filter(({ start_ms }) => start_ms === all[0].start_ms);
+  const first = all.filter(({ start_ms, end_ms }) => start_ms === all[0].start_ms && end_ms === all[0].end_ms);
   return html`${actionButton(declare(node))}${first.length > 0 && actionButton(end(node, first))}`;
 }
