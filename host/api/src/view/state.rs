@@ -356,12 +356,15 @@ impl Subject<'_> {
     fn since_ms(&self, state: NodeState) -> Option<u64> {
         let Self { member, cluster, .. } = *self;
         let profile = &member.profile;
+        let returned_ms = profile.outages.as_ref().map(|outages| outages.ended_ms).max(profile.restriction_changed_ms);
 
         match state {
-            // The state does not record when a node that serves has left the pool.
-            NodeState::NoTraffic => None,
-            NodeState::Up | NodeState::Suspended => {
-                profile.outages.as_ref().map(|outages| outages.ended_ms).max(profile.restriction_changed_ms)
+            NodeState::Up | NodeState::Suspended => returned_ms,
+            // A window takes a node out of the pool even if it serves.
+            NodeState::NoTraffic => {
+                let now_ms = cluster.meta.settled_ms;
+                let start_ms = member.next_window(&cluster.meta, now_ms).map(|(window, _)| window.start_ms);
+                returned_ms.max(start_ms.filter(|start_ms| *start_ms <= now_ms))
             }
             NodeState::Down
             | NodeState::Doubtful
