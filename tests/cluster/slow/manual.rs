@@ -48,8 +48,12 @@ pub fn blocks(page: &str) -> Vec<Block> {
 
 /// Whether `printed` has the lines of an `output` block, in their order. In these, `…` stands for any text.
 pub fn shows(printed: &str, lines: &[String]) -> bool {
+    // The width of a column depends on the other rows, such as one that only a node that joined late has.
+    let squeeze = |text: &str| text.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    let printed = squeeze(printed);
+
     let mut parts = lines.iter().flat_map(|line| line.split('…'));
-    parts.try_fold(printed, |rest, part| Some(rest.split_once(part.trim())?.1)).is_some()
+    parts.try_fold(printed.as_str(), |rest, part| Some(rest.split_once(&squeeze(part))?.1)).is_some()
 }
 
 /// Whether a command of the manual only reads something that the next rounds can change, so that a reader may repeat it.

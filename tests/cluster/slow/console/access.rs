@@ -115,8 +115,8 @@ fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
     let invitations = "Invite…,Admit a key…";
     for (token, on_node, on_invitations, is_admin) in [
         (&network.auditor, "", "", false),
-        (&network.operator, "Ban…,Expel…", invitations, false),
-        (&network.admin, "Ban…,Expel…,Approve an endpoint…", invitations, true),
+        (&network.operator, "Declare maintenance…,Ban…,Expel…", invitations, false),
+        (&network.admin, "Declare maintenance…,Ban…,Expel…,Approve an endpoint…", invitations, true),
     ] {
         switch_to(tab, token);
         tab.open(&network.site.api, &format!("nodes/{key}"));
