@@ -275,7 +275,9 @@ impl CheckReport {
             if let Some(changes) = &mut columns.certificates {
                 changes.retain(|change| change.value.is_possible(state));
             }
-            columns.certificates.take_if(|changes| changes.is_empty());
+            if columns.certificates.as_ref().is_some_and(Vec::is_empty) {
+                columns.certificates = None;
+            }
 
             let is_published =
                 |at| to_base(at).is_some_and(|at| checks.unpublished.binary_search(&(at as u32)).is_err());
