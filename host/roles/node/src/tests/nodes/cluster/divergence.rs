@@ -64,7 +64,7 @@ async fn assert_excluded(node: &Node) {
     }
 
     // An excluded super cannot see the end of its earlier alerts, so it keeps them.
-    wait_for_alert(node, |alert| alert.code == "state_diverged").await;
+    wait_for_alert(node, |alert| alert.code == "state_diverged" && alert.summary.contains("is excluded")).await;
     for route in ["/readyz", "/v1/status"] {
         let (_, text) = get(node, route).await;
         assert!(text.contains("Replace a super"), "{route}: {text}");
@@ -78,9 +78,9 @@ async fn assert_others_continue(cluster: &TestCluster, wrong: usize) {
         let group = group(right.node());
         let settled = group.read(|state| state.meta.settled.0);
         until(&group, |state| state.meta.settled.0 >= settled + 2).await;
+        let advice = format!("replace super-{}", wrong + 1);
+        wait_for_alert(right.node(), |alert| alert.hint.contains(&advice)).await;
         wait_for_alerts(right.node(), &["state_diverged"]).await;
-        let (_, status) = get(right.node(), "/v1/status").await;
-        assert!(status.contains(&format!("replace super-{}", wrong + 1)), "{status}");
         assert_eq!(group.exclusion(), None);
     }
 }
