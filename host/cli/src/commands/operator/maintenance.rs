@@ -20,6 +20,7 @@ use super::selection::{Bans, Keys, Selection};
     args_conflicts_with_subcommands = true,
     after_help = "Examples for an owner:
   pingward maintenance declare --config node.toml --for 30m
+  pingward maintenance declare --config node.toml --start 2027-01-31T22:00+01:00 --for 2h
   pingward maintenance declare --owner-key owner.key --node home-1 --node home-2 --for 1h
   pingward maintenance end --config node.toml
   pingward maintenance follower-1
