@@ -324,7 +324,7 @@ impl Alerts {
             }
         };
 
-        stop.run_until_cancelled(async { tokio::join!(watching, measuring) }).await;
+        stop.run_until_cancelled(Box::pin(async { tokio::join!(watching, measuring) })).await;
     }
 }
 
