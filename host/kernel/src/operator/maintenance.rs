@@ -227,7 +227,7 @@ impl State {
     }
 }
 
-/// Adds an event for each change, unless so many would displace other events. The change log's event always remains.
+/// Adds an event for each change, unless their number would displace other events. The change log's event always remains.
 fn announce(changes: Vec<(NodeId, OwnerChange)>, now_ms: u64, fx: &mut Effects) {
     if changes.len() <= MAINTENANCE_EVENTS {
         fx.events.extend(changes.into_iter().map(|(node, change)| ClusterEvent::Owner { node, now_ms, change }));

@@ -17,7 +17,7 @@ pub struct Properties {
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
     pub consent: Consent,
-    /// Whether it can change so many members that readers should not wait for it.
+    /// Whether it can change thousands of members. Readers must not wait for that.
     pub is_large: bool,
 }
 

@@ -116,7 +116,9 @@ mod tests {
     fn stream(sync: &RecordSync, after: u64, end: u64) -> (Vec<u64>, bool) {
         let end = Some(end_of_batch(LogIndex(end)).within(GENESIS));
         let start = locate(sync, After::Sequence(InIncarnation::current(after))).unwrap();
-        let (mut position, mut records, mut has_gap) = (start.after, Vec::new(), false);
+        let mut position = start.after;
+        let mut records = Vec::new();
+        let mut has_gap = false;
         while let Some(page) = next_page(sync, position).unwrap() {
             let wanted = page.records.iter().filter(|(at, view)| !start.skips(*at, view.sequence, end));
             records.extend(wanted.map(|(_, view)| view.sequence));
