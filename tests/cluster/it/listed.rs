@@ -207,6 +207,12 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     wait_for_pool("", &["mine", "other"]);
     let after = member("other");
     assert_eq!((&after["node"], &after["joined_round"]), (&before["node"], &before["joined_round"]));
+
+    // Checks between rounds can fill the pool before any round has observed the nodes.
+    let rounds = format!("/v1/nodes/{}/rounds", member_key(api, "broken").unwrap());
+    until("a round with the broken node", || {
+        try_get(api, &rounds)?["rounds"].as_array()?.iter().any(|round| round["queued"] == true).then_some(())
+    });
     assert_no_strike(api, "broken", ..);
     assert_eq!(member("mine")["earned"], 0);
 
