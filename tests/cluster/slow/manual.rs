@@ -15,6 +15,13 @@ pub struct Block {
     pub lines: Vec<String>,
 }
 
+impl Block {
+    /// Whether this is the output of a command that is meant to fail.
+    pub fn shows_error(&self) -> bool {
+        self.language == "output" && self.lines.iter().any(|line| line.starts_with("error: "))
+    }
+}
+
 pub fn blocks(page: &str) -> Vec<Block> {
     let mut blocks: Vec<Block> = Vec::new();
     let mut open = false;

@@ -2,7 +2,8 @@
 //!
 //! The test reads the fenced blocks of the pages. One shell runs the lines of all `sh` blocks, and `pingward run` lines
 //! run in the background. The settings of `toml` blocks are written to the super's config, and `python` blocks run as
-//! programs. An `output` block must match what the command before it has printed.
+//! programs. An `output` block must match what the command before it has printed. A command must succeed, unless that
+//! block shows an error.
 //!
 //! Commands on this repository itself (`cargo run`, `cargo test`, benchmarks) do not run here. Instead, the test
 //! checks that `.ci/run` contains them.
@@ -22,17 +23,17 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::manual::{Shell, blocks, in_network_namespace};
+use crate::manual::{Block, Shell, blocks, in_network_namespace};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[
     "first-cluster.md",
     "security.md",
     "reference/excuses.md",
+    "records.md",
     "policies.md",
     "reference/policy-changes.md",
     "reference/backtests.md",
-    "records.md",
     "reference/record-rules.md",
     "reference/record-storage.md",
     "api.md",
@@ -162,7 +163,7 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             (shell.json("pingward nodes follower-1")["earned"].as_i64() > Some(0)).then_some(())
         });
     }
-    if line.starts_with("pingward policy stage") && line.contains("--dry-run") {
+    if line.starts_with("pingward policy stage ban") && line.contains("--dry-run") {
         until("the new config to be active", || {
             let policies = shell.json("pingward policy list");
             (policies["slots"]["ban"]["active"]["config"]["ban"] == 40).then_some(())
@@ -201,10 +202,20 @@ fn prepare_for(shell: &mut Shell, line: &str) {
             (shadow["shadow"]["rounds"].as_u64() >= Some(2)).then_some(())
         });
     }
-    if line.starts_with("pingward policy rollback") {
+    if line.starts_with("pingward policy rollback ban") {
         until("my-ban-rule to be active", || {
             let policies = shell.json("pingward policy list");
             (policies["slots"]["ban"]["active"]["name"] == "my-ban-rule").then_some(())
+        });
+    }
+}
+
+/// After a command that changes the signing policy, waits until the change is active. The next record would otherwise
+/// get the verdict of the old policy.
+fn wait_for_signing_policy(shell: &mut Shell, line: &str) {
+    if line.starts_with("pingward policy ") && line.contains(" signing ") {
+        until("the scheduled signing policy", || {
+            shell.json("pingward policy list")["slots"]["signing"]["scheduled"].is_null().then_some(())
         });
     }
 }
@@ -222,19 +233,19 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward policy bench") => &["ns/member", "100000"],
         _ if line.starts_with("pingward policy test") => &["2 cases, all as expected"],
         _ if line.starts_with("pingward policy check") => &["ok\n", "my-ban-rule"],
-        _ if line.starts_with("pingward policy stage") && line.contains("--dry-run") => {
+        _ if line.starts_with("pingward policy stage ban") && line.contains("--dry-run") => {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage ban --policy-config") => {
             &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super\n", "decides the ban slot from round"]
         }
-        _ if line.starts_with("pingward policy stage") => &["my-ban-rule", "1 of 1 super\n"],
+        _ if line.starts_with("pingward policy stage ban") => &["my-ban-rule", "1 of 1 super\n"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
         _ if line.starts_with("pingward policy shadow my") => &["runs beside the active ban policy from round"],
         _ if line.starts_with("pingward policy shadow ban") => &["shadow"],
         _ if line.starts_with("pingward policy activate") => &["decides the ban slot from round"],
-        _ if line.starts_with("pingward policy rollback") => &["the previous ban policy decides from round"],
+        _ if line.starts_with("pingward policy rollback ban") => &["the previous ban policy decides from round"],
         _ if line.starts_with("pingward validators list") => &["validator-4", "quorum           3", "1 failure"],
         _ if line.starts_with("pingward record get") && !line.contains("json") => {
             &["seen at 12:00", "signed by", "signed"]
@@ -285,7 +296,8 @@ fn all_commands_in_the_docs_work() {
     // Whether Rust can compile policies to WebAssembly on this machine.
     let mut has_wasm_target = true;
     let (mut line_count, mut skipped) = (0, Vec::new());
-    for block in blocks(&page) {
+    let mut blocks = blocks(&page).into_iter().peekable();
+    while let Some(block) = blocks.next() {
         match block.language.as_str() {
             "sh" => {}
             "toml" if !block.lines[0].starts_with("[policy.") => {
@@ -336,6 +348,7 @@ fn all_commands_in_the_docs_work() {
             other => panic!("unknown language `{other}` of a fenced block: handle it here"),
         }
         for line in &block.lines {
+            let must_fail = Some(line) == block.lines.last() && blocks.peek().is_some_and(Block::shows_error);
             let line = without_comment(line);
             last = None;
             if is_repository_command(line) {
@@ -343,7 +356,7 @@ fn all_commands_in_the_docs_work() {
                 continue;
             }
             let needs_api_tools = line.contains("curl ") || line.starts_with("openssl");
-            let needs_target = ["my-ban-rule", "policy rollback", "policy shadow", "policy status"]
+            let needs_target = ["my-ban-rule", "policy rollback ban", "policy shadow", "policy status"]
                 .iter()
                 .any(|part| line.contains(part));
             if needs_api_tools && !has_api_tools || needs_target && !has_wasm_target {
@@ -363,8 +376,9 @@ fn all_commands_in_the_docs_work() {
                 skipped.push(line.to_string());
                 continue;
             }
-            assert_eq!(code, 0, "`{line}` ended with {code}:\n{printed}");
+            assert_eq!(code, i32::from(must_fail), "`{line}` ended with {code}:\n{printed}");
             check_output(line, &printed);
+            wait_for_signing_policy(shell, line);
             last = Some((line.to_string(), printed));
         }
     }
