@@ -25,8 +25,19 @@ fn each_step_of_the_tour_is_one_plain_command() {
     for step in steps(&blocks) {
         let is_script = ["until ", "while ", ";", "|", ".new"].iter().any(|sign| step.contains(sign));
         assert!(!is_script, "`{step}` is for a script, and not for a person who types");
+
+        let is_quiet = step.starts_with("pingward run ") && step.ends_with(" --log error &");
+        assert!(!step.ends_with('&') || is_quiet, "`{step}` would print over the reader's prompt");
     }
     assert!(blocks.iter().filter(|block| block.language == "output").count() >= 5, "the tour shows too few results");
+}
+
+#[test]
+fn the_tour_swaps_each_of_the_three_policies_once() {
+    let blocks = readme();
+    let swaps = steps(&blocks).filter_map(|step| step.strip_prefix("pingward policy stage "));
+    let slots: Vec<_> = swaps.filter_map(|arguments| arguments.split(' ').next()).collect();
+    assert_eq!(slots, ["reward", "signing", "ban"]);
 }
 
 #[test]
@@ -38,7 +49,8 @@ fn the_tour_of_the_readme_works() {
     }
 
     let (mut command, mut printed) = (String::new(), String::new());
-    for Block { language, lines } in readme() {
+    let mut blocks = readme().into_iter().peekable();
+    while let Some(Block { language, lines }) = blocks.next() {
         match language.as_str() {
             "sh" if is_repository_command(&lines[0]) => {
                 lines.iter().for_each(|line| check_ci_runs(without_comment(line)));
@@ -52,6 +64,11 @@ fn the_tour_of_the_readme_works() {
                 shell.wait_for_ban("follower-1");
             }
             "sh" if lines[0].ends_with('&') => shell.start_job(&lines[0]),
+            "sh" if blocks.peek().is_some_and(Block::shows_error) => {
+                // A record is still signed before the new policy is active, or if midnight has renewed the quota.
+                command.clone_from(&lines[0]);
+                (_, printed) = until("a refusal", || Some(shell.run_line(&command)).filter(|(code, _)| *code != 0));
+            }
             "sh" => {
                 let code;
                 command.clone_from(&lines[0]);
