@@ -143,6 +143,20 @@ impl Events {
         }
     }
 
+    /// Gives every reader a gap, because `count` events of unknown kinds were lost before they could be published.
+    pub fn report_lost(&self, count: u64) {
+        let mut inner = self.lock();
+        inner.number += count;
+
+        // The numbers of the stored events must have no gaps.
+        inner.stored.clear();
+        inner.dropped = EventKind::ALL.into_iter().map(|kind| (kind, inner.number)).collect();
+
+        if let Some(last) = &inner.last {
+            last.send_replace(inner.number);
+        }
+    }
+
     /// Ends all subscriptions after their last event, because the node stops.
     pub fn close(&self) {
         self.lock().last = None;

@@ -55,7 +55,8 @@ pub(super) async fn publish_cluster_events(
                 group.read(|state| events.publish_cluster_event(&event, state));
             }
             Err(RecvError::Lagged(missed)) => {
-                tracing::warn!(missed, "some events were not published; the history contains them")
+                tracing::warn!(missed, "some events were not published; the history contains them");
+                events.report_lost(missed);
             }
             Err(RecvError::Closed) => return,
         }

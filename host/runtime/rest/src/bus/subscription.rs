@@ -174,6 +174,19 @@ mod tests {
         Start::After(id.parse().unwrap())
     }
 
+    #[tokio::test]
+    async fn events_that_were_never_published_are_a_gap_for_every_reader() {
+        let events = filled(2);
+        let mut reader = events.subscribe(Start::Now, BANS).unwrap();
+        events.report_lost(10);
+        assert_eq!(reader.next().await, Some(GAP));
+
+        publish(&events, EventKind::Ban, 1);
+        assert_eq!(numbers(&events, after("7-2"), ALL), [0, 13]);
+        assert_eq!(numbers(&events, after("7-12"), ALL), [13]);
+        assert_eq!(numbers(&events, Start::Recent(5), ALL), [13]);
+    }
+
     #[test]
     fn a_reader_that_reconnects_gets_each_missed_event_once() {
         let events = filled(5);
