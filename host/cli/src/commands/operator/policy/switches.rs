@@ -36,14 +36,22 @@ impl PolicySwitch {
     }
 }
 
-/// The switches of a slot, the newest first. Reading ends with the page that has one for which `is_enough` holds.
+/// The switches of a slot, as far as they were read.
+#[derive(Debug)]
+pub struct Switches {
+    pub newest_first: Vec<PolicySwitch>,
+    /// Whether reading stopped at [`MAX_PAGES`], so that older switches may be missing.
+    pub is_cut: bool,
+}
+
+/// The switches of a slot. Reading ends with the page that has one for which `is_enough` holds.
 ///
 /// `None` if the super is too old to filter its change log.
 pub async fn read_switches(
     api: &ApiClient,
     slot: Slot,
     is_enough: impl Fn(&PolicySwitch) -> bool,
-) -> Result<Option<Vec<PolicySwitch>>, Failure> {
+) -> Result<Option<Switches>, Failure> {
     let mut switches = Vec::new();
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
@@ -53,14 +61,19 @@ pub async fn read_switches(
         };
         switches.extend(page.changes.into_iter().rev().filter_map(|change| PolicySwitch::of(change, slot)));
 
-        let Some(previous) = page.links.previous.filter(|_| !switches.iter().any(&is_enough)) else { break };
+        let Some(previous) = page.links.previous.filter(|_| !switches.iter().any(&is_enough)) else {
+            return Ok(Some(Switches { newest_first: switches, is_cut: false }));
+        };
         position = format!("&before={previous}");
     }
-    Ok(Some(switches))
+    Ok(Some(Switches { newest_first: switches, is_cut: true }))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+
     use kernel::{ChangeSubject, PolicyStep};
 
     use super::*;
@@ -85,5 +98,32 @@ mod tests {
         assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Ban), Some(round));
         assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Reward), None);
         assert_eq!(round_of(PolicyStep::Cancelled(round), "cancelled", Slot::Ban), None);
+    }
+
+    /// A super whose change log has this number of pages.
+    fn serve_pages(count: usize) -> ApiClient {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+        std::thread::spawn(move || {
+            for (mut stream, page) in listener.incoming().flatten().zip(1..) {
+                BufReader::new(&stream)
+                    .lines()
+                    .map_while(Result::ok)
+                    .take_while(|line| !line.is_empty())
+                    .for_each(drop);
+                let body = if page < count { r#"{"changes":[],"previous":"1"}"# } else { r#"{"changes":[]}"# };
+                write!(stream, "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}", body.len())
+                    .unwrap();
+            }
+        });
+        api
+    }
+
+    #[tokio::test]
+    async fn a_change_log_that_is_not_read_to_its_start_is_marked() {
+        for (pages, is_cut) in [(MAX_PAGES, false), (MAX_PAGES + 1, true)] {
+            let switches = read_switches(&serve_pages(pages), Slot::Ban, |_| false).await.unwrap();
+            assert_eq!(switches.unwrap().is_cut, is_cut, "{pages} pages");
+        }
     }
 }

@@ -43,6 +43,8 @@ struct KnownConfigs {
 pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result<String, Failure> {
     let policies: PoliciesView = api.read("/v1/policies").await?;
     let switches = read_switches(api, slot, |_| false).await?;
+    let is_cut = switches.as_ref().is_some_and(|switches| switches.is_cut);
+    let switches = switches.map(|switches| switches.newest_first);
     let KnownConfigs { configs, is_complete } = KnownConfigs::of(&policies, slot, switches.as_deref())?;
 
     let component = component.to_vec();
@@ -53,6 +55,11 @@ pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result
     if !is_complete && !found.as_ref().is_some_and(|found| found.is_active) {
         note(
             "note: the super is too old to send the configs of all earlier policies; if this policy was active before, \
+             give its config with --policy-config",
+        );
+    } else if is_cut && found.is_none() {
+        note(
+            "note: the change log is too long to search for all earlier policies; if this policy was active before, \
              give its config with --policy-config",
         );
     }
