@@ -63,7 +63,7 @@ pub use approvals::{
     ApprovalsView, ApproverView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved,
 };
 pub use builtin_docs::is_earlier_builtin;
-pub use cause::{Cause, CauseKind, LastRound};
+pub use cause::{Cause, CauseKind, LastRound, shares_silence};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode, ReplacedPolicy};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, NodeChecked, RoundChecks, ServiceView,

@@ -344,6 +344,24 @@ async fn a_failure_that_all_share_gets_no_advice_to_repair() {
 }
 
 #[tokio::test]
+async fn the_cure_of_services_that_all_refuse_connections_names_no_origin() {
+    let excuse = Some(Excuse { kind: ExcuseKind::CommonCause, until: None });
+    let mut rig = Rig::with_services("enforce", RigOptions::default()).await;
+    rig.settle_checks(&[]).await;
+    for _ in 0..2 {
+        rig.settle_excusing(&[1, 2, 3, 4, 5, 6].map(|n| (n, HostReason::Refused.with(80))), excuse).await;
+    }
+
+    let node = rig.read("/v1/nodes/follower-3").await;
+    let cure = node["cause"]["cure"].as_str().unwrap();
+    assert!(cure.ends_with("Check that the service runs.") && !cure.contains("origin"), "{cure}");
+    assert_says(&rig.read(&path(3, "")).await, &[cure]);
+
+    let health = rig.read("/v1/followers/summary").await["health"].to_string();
+    assert!(health.contains("fail together") && !health.contains("origin"), "{health}");
+}
+
+#[tokio::test]
 async fn a_common_cause_blames_neither_the_supers_nor_afterwards_the_origin() {
     let excuse = Some(Excuse { kind: ExcuseKind::CommonCause, until: None });
     let mut rig = Rig::with_services("enforce", RigOptions::default()).await;

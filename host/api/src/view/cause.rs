@@ -110,6 +110,12 @@ impl CauseKind {
     }
 }
 
+/// Whether a member's service gave no reply, like most others. An origin that stops does not explain that.
+pub fn shares_silence(member: &Member) -> bool {
+    let failure = member.profile.service.as_deref().and_then(|service| service.failure);
+    failure.is_some_and(|failure| failure.is_shared() && !failure.has_replied)
+}
+
 /// What decides whether an owner has something to repair.
 #[derive(Clone, Copy, Debug)]
 pub struct LastRound {
@@ -120,6 +126,8 @@ pub struct LastRound {
     /// Whether the member failed alone, and is excused only because a common cause has just ended. Its failure may be
     /// its own, such as another file that it lacks.
     pub is_catching_up: bool,
+    /// See [`shares_silence`].
+    pub shares_silence: bool,
 }
 
 impl LastRound {
@@ -128,7 +136,7 @@ impl LastRound {
         let failure = member.profile.service.as_deref().and_then(|service| service.failure);
         let is_alone = failure.is_some_and(|failure| !failure.is_shared());
         let is_catching_up = is_alone && facts.has_excuse(ExcuseKind::CommonCause);
-        Self { facts, is_listed: member.is_listed(), is_catching_up }
+        Self { facts, is_listed: member.is_listed(), is_catching_up, shares_silence: shares_silence(member) }
     }
 }
 
@@ -233,13 +241,16 @@ impl Cause {
 
     /// Replaces the cure if the facts of the round suggest that the owner has nothing to repair, or if the member is listed
     /// and so has no follower.
-    pub fn fitted_to(mut self, LastRound { facts, is_listed, is_catching_up }: LastRound) -> Self {
+    pub fn fitted_to(mut self, LastRound { facts, is_listed, is_catching_up, shares_silence }: LastRound) -> Self {
         let cure = if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end your own window early, you keep the unused time."
         } else if is_redirect(&self.text) {
             REDIRECT_CURE
         } else if is_catching_up {
             "Most other services do not fail like this now. Repair the service unless it catches up by itself."
+        } else if facts.has_excuse(ExcuseKind::CommonCause) && shares_silence {
+            "Most other services give no reply either, so a shared host, a network or a super may be the cause. Check that \
+             the service runs."
         } else if facts.has_excuse(ExcuseKind::CommonCause) {
             "The cause is probably the services' origin or a super. Keep the service running, and check that it catches up \
              when the others do."

@@ -59,7 +59,7 @@ impl OldReason {
         match self {
             Self::NoLeader => "the super has no leader",
             Self::NoRounds => "the super settles no rounds",
-            Self::AllFailed => "services in the pool fail together, as mirrors do when their origin stops",
+            Self::AllFailed => "services in the pool fail together, probably from a common cause",
             Self::Unchecked => "the supers have no current result for services in the pool",
             Self::Restored => "the cluster was restored from a backup, and services in the pool have not passed since",
         }

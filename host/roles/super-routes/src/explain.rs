@@ -104,6 +104,8 @@ struct Background {
     latest: RoundFacts,
     /// See [`LastRound::is_catching_up`].
     is_catching_up: bool,
+    /// See [`LastRound::shares_silence`].
+    shares_silence: bool,
     /// What failed in that round, or led to the member's ban. A check that is only observed is no such fault.
     fault: Option<CauseKind>,
     /// The member's part of the round that led to its standing, if that is warned or worse.
@@ -152,6 +154,7 @@ impl Background {
             in_round: stored.facts,
             latest,
             is_catching_up: LastRound::of(member, latest).is_catching_up,
+            shares_silence: api::view::shares_silence(member),
             fault: fault_of(member, latest, latest_grounds, stored.cause_grounds.as_ref()),
             cause_grounds: stored.cause_grounds.clone(),
             cluster_warning: state.cluster_warning(node).map(|warning| warning.text),

@@ -169,7 +169,8 @@ pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice
 }
 
 fn repair(fault: CauseKind, background: &Background) -> Advice {
-    let last = LastRound { facts: background.latest, is_listed: false, is_catching_up: background.is_catching_up };
+    let Background { latest: facts, is_catching_up, shares_silence, .. } = *background;
+    let last = LastRound { facts, is_listed: false, is_catching_up, shares_silence };
     step(fault.name(), Cause::new(fault, None).fitted_to(last).cure, in_folder("doctor"))
 }
 

@@ -3,7 +3,7 @@
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::{Alert, AlertCode, FailureView};
+use api::view::{Alert, AlertCode, FailureView, shares_silence};
 use kernel::base::format::pluralize;
 use kernel::policies::decide::Slot;
 use kernel::round::cause;
@@ -16,6 +16,11 @@ use super::{Findings, Health};
 const FAILED_CHECKS_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
     of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
     check`; if the services are really broken, `pingward rounds accept`";
+
+/// The same advice if most services give no reply, which no origin explains.
+const NO_REPLIES_HINT: &str = "most services give no reply; `pingward explain NODE` shows why. Check that they run, and \
+    the supers' network, clocks and firewalls. If the check is wrong, run `pingward policy rollback check`; if the \
+    services are really broken, `pingward rounds accept`";
 
 /// A series of suspect rounds that is too long.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +67,8 @@ pub(crate) fn suspect_hint(state: &State, causes: u8) -> &'static str {
         "the supers are overloaded. Give their machines more processor time, or make the rounds longer with `pingward \
          cluster set round.interval_ms DURATION`"
     } else if count(Observation::FailedCheck) > count(Observation::Served).max(silent) {
-        FAILED_CHECKS_HINT
+        let without_reply = state.queued().filter(|(_, member)| shares_silence(member)).count();
+        if 2 * without_reply > count(Observation::FailedCheck) { NO_REPLIES_HINT } else { FAILED_CHECKS_HINT }
     } else if causes & cause::CHECKS != 0 {
         "most checks of one super fail. Check its clock and its firewall"
     } else if causes == cause::DISAGREEMENT {
@@ -186,6 +192,7 @@ impl Health {
 
 #[cfg(test)]
 mod tests {
+    use kernel::checks::failure::{CommonCause, Failure};
     use kernel::members::QueueState;
     use kernel::members::facts::LastSeen;
     use kernel::policies::PolicyFailure;
@@ -240,6 +247,25 @@ mod tests {
             }
             state.queue = state.members.keys().copied().collect();
             assert_eq!(alerts(&state)[0].hint == FAILED_CHECKS_HINT, names_checks);
+        }
+    }
+
+    #[test]
+    fn the_advice_for_suspect_rounds_names_an_origin_only_if_the_services_reply() {
+        let mut state = crate::test_cluster::TestCluster::new(Settings::default(), 3).state;
+        state.queue = state.members.keys().copied().collect();
+
+        for has_replied in [true, false] {
+            let since = RoundId(1);
+            let cause = Some(CommonCause::Showing { since, measured_ms: 0 });
+            let failure = Failure { since, cause, is_own: false, is_accepted: false, has_replied, is_witnessed: false };
+            let facts = RoundFacts { observation: Observation::FailedCheck, ..RoundFacts::default() };
+            for member in state.members.values_mut() {
+                member.hot.queue_state = QueueState::Queued;
+                member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
+                member.profile.service.get_or_insert_default().failure = Some(failure);
+            }
+            assert_eq!(suspect_hint(&state, 0).contains("origin"), has_replied);
         }
     }
 

@@ -370,15 +370,20 @@ fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound
     let excused = queue.iter().enumerate().filter(|(_, node)| has_common_cause(node));
     let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
     let count = verdicts.len();
-    let example = reason_clause(state, checks, commonest(&verdicts)?);
+    let verdict = commonest(&verdicts)?;
+    let example = reason_clause(state, checks, verdict);
+    // Only a reply can show that an origin has stopped.
+    let suspect = if verdict.is_by_component() { "the origin of the services" } else { "that the services run" };
 
     Some(AlertCode::ChecksExcused.alert(
         format!(
             "{count} of {} services fail without a strike, because most services changed in the same way{example}",
             queue.len()
         ),
-        "check the origin of the services, and the supers' clocks, network and certificate authorities. If the owners \
-         are at fault, run `pingward rounds accept`",
+        format!(
+            "check {suspect}, and the supers' clocks, network and certificate authorities. If the owners are at \
+             fault, run `pingward rounds accept`"
+        ),
     ))
 }
 

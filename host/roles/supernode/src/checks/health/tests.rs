@@ -248,7 +248,13 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         member.profile.service.get_or_insert_default().failure = Some(failure);
 
         let checked = round(&state, 2, &[[HostReason::Refused.with(80), PASSED, PASSED, PASSED]]);
-        assert_eq!(common_cause(&state, &checked).is_some(), is_alert, "{kind} with {cause:?}");
+        let alert = common_cause(&state, &checked);
+        assert_eq!(alert.is_some(), is_alert, "{kind} with {cause:?}");
+        assert!(alert.is_none_or(|alert| alert.hint.starts_with("check that the services run")));
+
+        let stale = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 3_600 };
+        let alert = common_cause(&state, &round(&state, 2, &[[stale, PASSED, PASSED, PASSED]]));
+        assert!(alert.is_none_or(|alert| alert.hint.starts_with("check the origin")));
     }
 }
 
