@@ -150,7 +150,10 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
 
     rig.decide(Operation::VerifyOwner { node: node("a.org"), owner: key(50).id() }).await;
     settle(&mut rig, &["c.org"]).await;
-    assert_says(&explain(&rig, "b.org").await, &["It earns nothing until its owner claims it.", "To earn points,"]);
+    assert_says(
+        &explain(&rig, "b.org").await,
+        &["It earns nothing until somebody proves ownership of it.", "To earn points,"],
+    );
     for _ in 0..3 {
         settle(&mut rig, &["a.org", "b.org", "c.org"]).await;
     }
@@ -188,7 +191,8 @@ async fn a_dropped_or_banned_member_has_no_fault_and_a_dropped_one_leaves_the_he
     }
     assert!(badge(&rig, "b.org").await.contains("<title>b.org; dropped"));
     let health = &rig.read("/v1/followers/summary").await["health"];
-    assert_eq!((&health["text"], &health["nodes"]), (&json!("The network is healthy: 1 of 1 node is up."), &json!(2)));
+    let text = "The network is healthy: 1 of 1 node is up, and 1 other has not served in the last 24 hours.";
+    assert_eq!((&health["text"], &health["nodes"]), (&json!(text), &json!(2)));
 
     sync(&rig, &["a.org", "b.org", "c.org"]).await;
     assert_says(&explain(&rig, "b.org").await, &["b.org waits for a check, and enters the queue when this round ends"]);

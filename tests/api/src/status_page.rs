@@ -56,7 +56,8 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
     let bucket = rig.read("/v1/rounds/series?limit=1").await["buckets"][0].take();
     assert_eq!(json!([bucket["up"], bucket["banned"], bucket["left"]]), json!([3, 1, 1]));
     let health = rig.read("/v1/followers/summary").await["health"].take();
-    assert_eq!(health["text"], "The network is healthy: 3 of 3 nodes are up.");
+    let text = "The network is healthy: 3 of 3 nodes are up, and 2 others have not served in the last 24 hours.";
+    assert_eq!(health["text"], text);
     assert_eq!(json!([health["nodes"], health["inactive"]]), json!([5, 2]));
 }
 

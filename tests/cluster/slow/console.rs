@@ -104,6 +104,13 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
     let quote = "import('./console/parts/node-state.js').then(({ standingReason }) => ['up', 'down']
         .map(state => standingReason({ state, standing: 'probation', reason: 'the ban is over' })))";
     assert_eq!(tab.0.evaluate(quote).unwrap(), json!(["the ban is over", false]), "it explains no failure");
+
+    let hint = "import('./console/parts/node-state.js')
+        .then(({ returnHint }) => returnHint({ ban: { over: true }, list: { name: 'default' } }))";
+    assert_eq!(
+        tab.0.evaluate(hint).unwrap(),
+        "Its last ban has ended. It returns on probation when it passes a check."
+    );
     tab.assert_no_problems(&[]);
 }
 

@@ -37,7 +37,7 @@ kernel::named_enum! {
 impl HealthState {
     /// The verdict on a part of the network. `pool` is its part of the pool.
     pub fn of_group(members: &ConditionCounts, pool: Option<PoolHealth>) -> Self {
-        assess_active(members, pool.filter(|pool| pool.is_enforced), false, &[]).0
+        assess_active(members, 0, pool.filter(|pool| pool.is_enforced), false, &[]).0
     }
 }
 
@@ -181,8 +181,8 @@ impl NetworkHealth {
             let (state, text) = assess_inactive(&inactive);
             (state, with_stoppages(text, stoppages), None)
         } else {
-            let (state, text) = assess_active(&active, enforced_pool, is_suspect, stoppages);
-            (state, text, caveat_of_active(members, enforced_pool, is_suspect))
+            let (state, text) = assess_active(&active, inactive.total(), enforced_pool, is_suspect, stoppages);
+            (state, text, caveat_of_active(&active, enforced_pool, is_suspect))
         };
 
         Self {
@@ -228,17 +228,13 @@ fn doubt(active: &ConditionCounts, is_suspect: bool) -> Option<String> {
     matters.then(|| format!("The last round has no result for {}.", of_expected(active.unobserved, active)))
 }
 
-/// Says what the verdict on the active members leaves out, and why it may be wrong.
-fn caveat_of_active(members: &MembersByActivity, pool: Option<PoolHealth>, is_suspect: bool) -> Option<String> {
+/// Says why the verdict on the active members may be wrong.
+fn caveat_of_active(active: &ConditionCounts, pool: Option<PoolHealth>, is_suspect: bool) -> Option<String> {
     let mut notes = Vec::new();
     if let Some(old) = pool.and_then(|pool| pool.old) {
         notes.push(format!("The pool is not renewed, because {}.", old.text()));
     }
-    notes.extend(doubt(&members.active, is_suspect));
-    if members.inactive.total() > 0 {
-        let nodes = pluralize(&members.inactive.total(), "node that has", "nodes that have");
-        notes.push(format!("This leaves out {nodes} not served in the last 24 hours."));
-    }
+    notes.extend(doubt(active, is_suspect));
 
     if notes.is_empty() { None } else { Some(notes.join(" ")) }
 }
@@ -271,6 +267,7 @@ fn with_stoppages(verdict: String, stoppages: &[Stoppage]) -> String {
 
 fn assess_active(
     active: &ConditionCounts,
+    inactive: u64,
     pool: Option<PoolHealth>,
     is_suspect: bool,
     stoppages: &[Stoppage],
@@ -303,7 +300,7 @@ fn assess_active(
         _ => (HealthState::Down, "down"),
     };
 
-    let numbers = numbers_text(active, serving, pool);
+    let numbers = numbers_text(active, inactive, serving, pool);
     let is = if doubt(active, is_suspect).is_some() { "seems to be" } else { "is" };
     if state != HealthState::Healthy || stoppages.is_empty() {
         return (state, with_stoppages(format!("The network {is} {word}: {numbers}."), stoppages));
@@ -317,7 +314,7 @@ fn assess_active(
 }
 
 /// The share from which the verdict follows, and then the nodes that it does not count as serving.
-fn numbers_text(active: &ConditionCounts, serving: u64, pool: Option<PoolHealth>) -> String {
+fn numbers_text(active: &ConditionCounts, inactive: u64, serving: u64, pool: Option<PoolHealth>) -> String {
     let observed = expected(active) - active.unobserved;
     let idle = active.up - serving;
     let are = if serving == 1 || observed == 1 { "is" } else { "are" };
@@ -341,6 +338,8 @@ fn numbers_text(active: &ConditionCounts, serving: u64, pool: Option<PoolHealth>
         others(active.unobserved, "without a result"),
         about_pool,
         others(active.maintenance, "in maintenance"),
+        (inactive > 0)
+            .then(|| format!("{} not served in the last 24 hours", pluralize(&inactive, "other has", "others have"))),
     ];
 
     let mut parts: Vec<String> = parts.into_iter().flatten().collect();
@@ -448,7 +447,10 @@ mod tests {
 
         let beside = health(&[(Up, 4)], &[(Out, 2)]);
         assert_eq!((beside.state, beside.nodes), (HealthState::Healthy, 6));
-        assert_eq!(beside.caveat.unwrap(), "This leaves out 2 nodes that have not served in the last 24 hours.");
+        assert_eq!(
+            beside.text,
+            "The network is healthy: 4 of 4 nodes are up, and 2 others have not served in the last 24 hours."
+        );
 
         assert_eq!(health(&[], &[(Out, 2)]).state, HealthState::Down);
         assert!(health(&[], &[(Doubtful, 2)]).text.starts_with("The network seems to be down: it has 2 nodes"));

@@ -256,8 +256,8 @@ impl Owner<'_> {
     /// Checks that the key may make a request that only the node's owner can make.
     pub(crate) fn require_owner(&self) -> Result<(), Failure> {
         if self.detail.as_ref().is_some_and(|detail| detail.node.list.is_some() && detail.node.owner.is_none()) {
-            let message = format!("{} comes from a list, and nobody has claimed it", self.name());
-            let hint = format!("`pingward explain {}` says how to claim it", self.node.short());
+            let message = format!("{} comes from a list, and has no owner yet", self.name());
+            let hint = format!("`pingward explain {}` says how to prove ownership", self.node.short());
             return Err(Failure::new(message, hint).with_code(Code::NoOwner));
         }
         let check = |detail: &NodeDetail| check_signer(self.node, detail.node.owner.as_deref(), self.signer.id());

@@ -64,16 +64,21 @@ pub(super) fn cluster_rows(checks: &ChecksStatus) -> Rows {
     let counts = checks
         .last
         .as_ref()
-        .map(|last| format!(": {} passed, {} failed, {} unknown", last.passed, last.failed, last.unknown));
+        .map(|last| format!("; last round: {} passed, {} failed, {} unknown", last.passed, last.failed, last.unknown));
+
+    // A new node is checked between rounds, and an old entry stays without a pass.
+    let exceeds_passes = checks.last.as_ref().is_some_and(|last| checks.pool > last.passed as usize);
+    let remark = if exceeds_passes { "; passes before or since that round count too" } else { "" };
+
     vec![
         ("checks", format!("{}, with {policy}{}", checks.mode, counts.unwrap_or_default())),
-        ("pool", pluralize(&checks.pool, "endpoint", "endpoints")),
+        ("pool", pluralize(&checks.pool, "endpoint", "endpoints") + remark),
     ]
 }
 
 #[cfg(test)]
 mod tests {
-    use api::view::{CheckView, NodeView};
+    use api::view::{CheckView, NodeView, RoundChecks};
 
     use super::*;
     use crate::text::pairs;
@@ -113,5 +118,23 @@ checks       failed in round 7, enforced
              super-2 failed: \\u001b[2J
 ",
         );
+    }
+
+    #[test]
+    fn a_pool_that_is_larger_than_the_passes_of_the_last_round_says_why() {
+        let text = |passed| {
+            let last = Some(RoundChecks { mode: "observe".into(), passed, failed: 2, unknown: 0 });
+            let policy_name = Some("check-http".into());
+            pairs(&cluster_rows(&ChecksStatus { mode: "observe".into(), policy_name, last, pool: 1 }))
+        };
+
+        check(
+            &text(0),
+            "
+checks  observe, with check-http; last round: 0 passed, 2 failed, 0 unknown
+pool    1 endpoint; passes before or since that round count too
+",
+        );
+        assert!(text(1).ends_with("1 endpoint\n"));
     }
 }

@@ -10,7 +10,7 @@ use crate::read::figures::known_figures;
 use crate::read::{checks, state};
 use crate::text::{Columns, NONE, duration_text, field, pairs, rtt, short, time};
 
-const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to claim the node";
+const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to prove ownership";
 
 /// The uptimes of the members, by key.
 #[derive(Deserialize)]
@@ -164,7 +164,8 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     ]);
     if let Some(ban) = &detail.ban {
         let end = if ban.over {
-            "over: the node may return, on probation".into()
+            let event = if node.list.is_some() { "passes a check" } else { "connects" };
+            format!("over: the node returns on probation when it {event}")
         } else {
             format!("about {}", time(ban.until_ms))
         };
@@ -313,10 +314,14 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
         );
 
         let text = node_text(&NodeDetail { node: listed(false), ..NodeDetail::default() }, None);
-        for row in ["mirrors, with the id a.org/debian", "country=DE", "how to claim the node"] {
+        for row in ["mirrors, with the id a.org/debian", "country=DE", "how to prove ownership"] {
             assert!(text.contains(row), "{text}");
         }
         assert!(!text.contains("stream") && !text.contains("follower"), "{text}");
+
+        let ban = Some(view::BanNow { until_round: 9, until_ms: 0, reason: None, over: true, missing: true });
+        let text = node_text(&NodeDetail { node: listed(false), ban, ..NodeDetail::default() }, None);
+        assert!(text.contains("round 9, over: the node returns on probation when it passes a check\n"), "{text}");
     }
 
     #[test]

@@ -49,7 +49,7 @@ pub(super) fn origin(list: &ListMembership, now: &Situation) -> Vec<Sentence> {
     })];
 
     if now.pays && now.owner.is_none() && !list.dropped {
-        text.push("It earns nothing until its owner claims it.".into());
+        text.push("It earns nothing until somebody proves ownership of it.".into());
     }
     text
 }
@@ -96,16 +96,16 @@ pub(super) fn why_unpaid(explanation: &Explanation, background: &Background) -> 
     if explanation.now.owner.is_none() && !explanation.now.pays {
         Some("The node got 0 points.".into())
     } else if explanation.now.owner.is_none() {
-        Some("The node got 0 points, because its owner had not claimed it.".into())
+        Some("The node got 0 points, because nobody had proved ownership of it.".into())
     } else if !has_reason && explanation.round < explanation.now.round {
-        // History does not say when the node was claimed.
-        Some("The node got 0 points. A node from a list earns only once it is claimed and has passed a check.".into())
+        // History does not say when the node got its owner.
+        Some("The node got 0 points. A node from a list earns only once it has an owner and has passed a check.".into())
     } else {
         None
     }
 }
 
-/// The advice about the member's service and standing, and on how to claim it.
+/// The advice about the member's service and standing, and on how to prove ownership of it.
 pub(super) fn advice(list: &ListMembership, explanation: &Explanation, background: &Background) -> Vec<Advice> {
     let now = &explanation.now;
     if now.retired {

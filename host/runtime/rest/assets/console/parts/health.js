@@ -9,13 +9,12 @@ import { Loaded, Notice, Stat } from "./basics.js";
 const UNKNOWN = "The state of the network is unknown.";
 
 /** The API names the part of pingward that causes a doubt. A visitor needs to know only that there is one. */
-function plainWords({ state, text, active, inactive }) {
+function plainWords({ state, text, active }) {
   const isAllInMaintenance = active.maintenance > 0 && Object.values(active).reduce((a, b) => a + b) === active.maintenance;
   if (state === "unknown" && !isAllInMaintenance) return { text: UNKNOWN, caveat: "There are too few recent measurements." };
   const notes = [
     active.doubtful > 0 && "A node is doubtful if the fault may lie with the monitoring.",
     active.unobserved > 0 && `There is no recent measurement of ${count(active.unobserved, "node")}.`,
-    inactive > 0 && `This leaves out ${count(inactive, "node that was", "nodes that were")} not up in the last 24 hours.`,
   ];
   const hasActive = Object.values(active).some(Boolean);
   return { text, caveat: hasActive && notes.filter(Boolean).join(" ") };

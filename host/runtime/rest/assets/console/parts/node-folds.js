@@ -58,7 +58,7 @@ function Service({ node, status }) {
     <div class="actions">${actions}</div>`;
 }
 
-/** A listed node gets no points unless an owner claims it. */
+/** A listed node gets no points until somebody proves ownership of it. */
 export const hasAccount = (node) => Boolean(!node.list || node.owner || node.earned || node.paid_out);
 
 function Earnings({ node, rounds }) {

@@ -19,6 +19,12 @@ export function standingReason(node) {
   return isNeeded && node.reason;
 }
 
+/** When a banned or suspended node returns. The end of a ban is not enough, because the node must also work again. */
+export const returnHint = ({ ban, list, earliest_return: earliest }) =>
+  ban?.over
+    ? `Its last ban has ended. It returns on probation when it ${list ? "passes a check" : "connects"}.`
+    : earliest && `It can return at about ${time(earliest)}.`;
+
 /** `notes` are further phrases, of which empty ones are left out. */
 export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {
   const note = [sinceMs && `since ${time(sinceMs)}`, ...notes].filter(Boolean).join("; ");

@@ -18,7 +18,7 @@ import { MaintenanceButtons } from "../parts/maintenance-actions.js";
 import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { LatestRounds, useRounds } from "../parts/node-rounds.js";
-import { StateStat, maintenanceNotice, standingReason, stateTitle } from "../parts/node-state.js";
+import { StateStat, maintenanceNotice, returnHint, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
 import { ResponseTimes } from "../parts/response-times.js";
 import { Table } from "../parts/table.js";
@@ -52,14 +52,11 @@ function Notices({ node }) {
   if (hasLeft(node)) {
     return html`<${Notice} tone=${toneOf(state)} title=${title} hint=${STATE_HINTS[state]} />`;
   }
-  const back = node.ban?.over
-    ? `Its last ban has ended, so the node returns on probation${node.list ? "" : " when it connects"}.`
-    : node.earliest_return && `It can return at about ${time(node.earliest_return)}.`;
   const warning = node.warning && capitalize(node.warning);
   const hints = [
     node.outage?.never_served && "It has never been up.",
     STATE_HINTS[state],
-    node.probation_left ? `${count(node.probation_left, "round")} of probation left.` : back,
+    node.probation_left ? `${count(node.probation_left, "round")} of probation left.` : returnHint(node),
     warning && `${warning}.`,
   ];
   const details = { quote: standingReason(node), hint: hints.filter(Boolean).join(" ") };
