@@ -56,7 +56,7 @@ export const Fact = Object.freeze({
 
 /** Bits of `row.flags`. */
 export const Flag = Object.freeze({
-  /** The member declared maintenance that covers this round. */
+  /** The owner or an operator declared maintenance that covers this round. */
   MAINTENANCE: 1,
   /** The member uses a newer protocol version than the host. */
   NEWER_VERSION: 2,
@@ -131,7 +131,7 @@ export class Row {
   get group() { return this.members.group[this.index]; }
   /** Bits of {@link Flag}. */
   get flags() { return this.members.flags[this.index]; }
-  /** Whether the member declared maintenance that covers this round. */
+  /** Whether the owner or an operator declared maintenance that covers this round. */
   get inMaintenance() { return (this.flags & Flag.MAINTENANCE) !== 0; }
   /** Whether the member is paid: good, warned or on probation. */
   get isPaid() { return this.standing !== Standing.SUSPENDED && this.standing !== Standing.BANNED; }
