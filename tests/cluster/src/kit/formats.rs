@@ -1,6 +1,8 @@
 //! Checks that this version reads all data in the data folders of a storage format. `formats/N` contains files
 //! written by the release that introduced format N, compressed with zlib, and in `expected` the responses of its API.
 
+mod level_13;
+
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
@@ -114,6 +116,9 @@ pub fn check_format(number: u32) {
     }
     if format.join("expected/payout.json").exists() {
         check_payout(&format, &site);
+    }
+    if number == 14 {
+        level_13::check_features(&site.api);
     }
 
     let records = expected(&format, "records");
