@@ -3,7 +3,7 @@
 //! Nearly every function of a route can reach a limit. So the requester is a variable of the task, and no parameter.
 
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -45,7 +45,7 @@ impl Requester {
     async fn of(app: &App, request: &mut Parts, checks_token: bool) -> Self {
         let address = request.extensions.get::<ConnectInfo<SocketAddr>>().map(|ConnectInfo(address)| address.ip());
         let closer = request.extensions.get::<ConnectionCloser>();
-        let is_socket = request.extensions.get::<OperatorAuth>().is_some();
+        let is_socket = matches!(request.extensions.get(), Some(OperatorAuth::Socket));
         let requester = Self {
             client: Client::new(address, is_socket),
             capacity: Some(Arc::clone(&app.capacity)),
@@ -97,9 +97,12 @@ pub(crate) async fn serve<F: Future<Output = Result<Response, Problem>>>(
 
     let share = requester.take(&app.capacity.requests, 1).ok_or_else(over_share)?;
     let is_read = request.method().is_safe();
-    let responding = requester.must_end.run_until_cancelled(requester.clone().scope(respond(request)));
     let displaced = || if is_read { over_share() } else { interrupted_change() };
-    let response = responding.await.ok_or_else(displaced)??;
+    let response = {
+        // Unless it is pinned here, each request has room for this large future twice.
+        let responding = pin!(requester.clone().scope(respond(request)));
+        requester.must_end.run_until_cancelled(responding).await.ok_or_else(displaced)??
+    };
 
     let must_end = Box::pin(requester.must_end.clone().cancelled_owned());
     Ok(response.map(|body| Body::new(ServedBody { body, requester, must_end, share: Arc::new(share) })))

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
+use futures_util::{FutureExt as _, StreamExt as _};
 use kernel::{Command, LogIndex, NodeId, Rejection, Reply};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
@@ -74,13 +74,16 @@ struct WaitingProposal {
 }
 
 impl Inner {
-    pub(crate) async fn propose(inner: &Arc<Self>, command: Command) -> ProposeResult {
-        let mut answers = Self::propose_many(inner, vec![command]).await;
-        answers.pop().unwrap_or(Err(GroupError::Unknown))
+    pub(crate) fn propose(inner: &Arc<Self>, command: Command) -> impl Future<Output = ProposeResult> {
+        let answers = Self::propose_encoded(inner, vec![proposed_by(inner.key, command)]);
+        answers.map(|mut answers| answers.pop().unwrap_or(Err(GroupError::Unknown)))
     }
 
-    pub(crate) async fn propose_many(inner: &Arc<Self>, commands: Vec<Command>) -> Vec<ProposeResult> {
-        let commands: Vec<_> = commands.into_iter().map(|command| proposed_by(inner.key, command)).collect();
+    pub(crate) fn propose_many(inner: &Arc<Self>, commands: Vec<Command>) -> impl Future<Output = Vec<ProposeResult>> {
+        Self::propose_encoded(inner, commands.into_iter().map(|command| proposed_by(inner.key, command)).collect())
+    }
+
+    async fn propose_encoded(inner: &Arc<Self>, commands: Vec<EncodedCommand>) -> Vec<ProposeResult> {
         let core = match inner.core() {
             Ok(core) => core,
             Err(error) => return commands.iter().map(|_| Err(error)).collect(),
@@ -158,7 +161,8 @@ impl Inner {
         let command = match commands.as_slice() {
             // The leader refuses a whole call if it has a command that only a leader may propose.
             [command] if !command.is_leader_only() => command.clone(),
-            _ => return inner.send_commands(core, leader, &commands, deadline).await,
+            // The box keeps this large future out of every single proposal.
+            _ => return Box::pin(inner.send_commands(core, leader, &commands, deadline)).await,
         };
 
         let key = BatchKey { leader, is_foreign: Handle::current().id() != inner.runtime.id() };
