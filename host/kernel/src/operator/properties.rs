@@ -17,8 +17,7 @@ pub struct Properties {
     pub in_dispute: InDispute,
     pub after_restore: AfterRestore,
     pub consent: Consent,
-    /// Whether it can change thousands of members. Readers must not wait for that.
-    pub is_large: bool,
+    pub size: Size,
 }
 
 /// The lowest role that may make a decision. [`role_for`](crate::State::role_for) resolves the cases
@@ -84,6 +83,14 @@ pub enum Consent {
     AdmitsSuper,
 }
 
+/// How many members an operation can change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Size {
+    Small,
+    /// Thousands. Readers must not wait for that.
+    Large,
+}
+
 impl Operation {
     pub fn properties(&self) -> Properties {
         use AfterRestore::{Kept, Undone};
@@ -91,6 +98,7 @@ impl Operation {
         use InDispute::{Allowed, Refused};
         use RequiredFeature::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
+        use Size::{Large, Small};
         use Target::{Class, Labels, Policies, Settings, Validators};
 
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
@@ -102,18 +110,21 @@ impl Operation {
         };
         // An owner chooses where the pay goes.
         let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
-        let (role, target, feature, in_dispute, after_restore, consent) = match self {
-            Self::AcceptRound => (Admin, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
+        let by_selection = if self.selected_nodes().len() > 1 { Large } else { Small };
+        let (role, target, feature, in_dispute, after_restore, consent, size) = match self {
+            Self::AcceptRound => (Admin, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Small),
             Self::RewindTime { .. } | Self::ConfirmTime => {
-                (Admin, None, Enforced(Feature::TimeCorrections), Allowed, Kept, Nobody)
+                (Admin, None, Enforced(Feature::TimeCorrections), Allowed, Kept, Nobody, Small)
             }
-            Self::ConfirmRestore => (Admin, None, Enforced(Feature::RestoreRecovery), Allowed, Undone, Nobody),
-            Self::GiveUpSupersAndConfirm => (Admin, None, Enforced(Feature::MissingHistory), Allowed, Undone, Nobody),
-            Self::Recover(_) => (Admin, None, Enforced(Feature::RestoreRecovery), Refused, Kept, Socket),
+            Self::ConfirmRestore => (Admin, None, Enforced(Feature::RestoreRecovery), Allowed, Undone, Nobody, Small),
+            Self::GiveUpSupersAndConfirm => {
+                (Admin, None, Enforced(Feature::MissingHistory), Allowed, Undone, Nobody, Small)
+            }
+            Self::Recover(_) => (Admin, None, Enforced(Feature::RestoreRecovery), Refused, Kept, Socket, Small),
             Self::ChangeSettings(_) | Self::ApplyFileSettings(_) => {
-                (Admin, Some(Settings), Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Settings))
+                (Admin, Some(Settings), Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Settings), Small)
             }
-            Self::ReadFile(_) => (Admin, None, Enforced(Feature::ConfigFileReports), Allowed, Undone, Nobody),
+            Self::ReadFile(_) => (Admin, None, Enforced(Feature::ConfigFileReports), Allowed, Undone, Nobody, Small),
 
             Self::AcceptMoves(slot)
             | Self::Activate { slot, .. }
@@ -121,97 +132,101 @@ impl Operation {
             | Self::Rollback(slot)
             | Self::SetBuiltin { slot, .. }
             | Self::SetShadow { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Assumed(slot.feature()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Assumed(slot.feature()), Allowed, Kept, Nobody, Small)
             }
             Self::StoreFilePolicy { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Enforced(slot.feature()), Allowed, Kept, Nobody)
+                (Admin, Some(Policies(*slot)), Enforced(slot.feature()), Allowed, Kept, Nobody, Small)
             }
-            Self::SetApprovers(_) => (Admin, None, Enforced(Feature::PolicyApprovals), Allowed, Kept, Nobody),
-            Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket),
+            Self::SetApprovers(_) => (Admin, None, Enforced(Feature::PolicyApprovals), Allowed, Kept, Nobody, Small),
+            Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket, Small),
 
-            Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody),
-            Self::BanNodes { .. } => (Operator, None, Enforced(Feature::GroupBans), Allowed, Kept, Nobody),
+            Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Small),
+            Self::BanNodes { .. } => {
+                (Operator, None, Enforced(Feature::GroupBans), Allowed, Kept, Nobody, by_selection)
+            }
             Self::AddMaintenance(_) | Self::LiftMaintenance { .. } => {
-                (Operator, None, Enforced(Feature::OperatorMaintenance), Allowed, Kept, Nobody)
+                (Operator, None, Enforced(Feature::OperatorMaintenance), Allowed, Kept, Nobody, by_selection)
             }
-            Self::LiftNodes(_) | Self::LiftPolicy { .. } => {
-                (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody)
-            }
+            Self::LiftNodes(_) => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, by_selection),
+            Self::LiftPolicy { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Large),
             Self::AnswerObjection { number: None, .. } => {
-                (Operator, None, Assumed(Feature::OwnerRequests), Allowed, Kept, Nobody)
+                (Operator, None, Assumed(Feature::OwnerRequests), Allowed, Kept, Nobody, Small)
             }
             Self::AnswerObjection { number: Some(_), .. } => {
-                (Operator, None, Assumed(Feature::NumberedObjections), Allowed, Kept, Nobody)
+                (Operator, None, Assumed(Feature::NumberedObjections), Allowed, Kept, Nobody, Small)
             }
             Self::SetClass { node, .. } => {
-                (Operator, Some(Class(*node)), Assumed(Feature::Original), Allowed, Kept, Nobody)
+                (Operator, Some(Class(*node)), Assumed(Feature::Original), Allowed, Kept, Nobody, Small)
             }
             Self::ApproveEndpoint { endpoint, .. } => {
-                (Admin, None, with_endpoint(endpoint, Feature::Checks), Allowed, Kept, Nobody)
+                (Admin, None, with_endpoint(endpoint, Feature::Checks), Allowed, Kept, Nobody, Small)
             }
-            Self::ChangeList(_) => (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Nobody),
-            Self::SyncList(_) => (Admin, None, Enforced(Feature::AtomicPlans), Allowed, Kept, Nobody),
+            Self::ChangeList(_) => (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Nobody, Small),
+            Self::SyncList(_) => (Admin, None, Enforced(Feature::AtomicPlans), Allowed, Kept, Nobody, Large),
             Self::VerifyOwner { .. } => {
-                (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Approvers(Scope::Payouts), Small)
             }
             Self::SetLabels { node, .. } => {
-                (Operator, Some(Labels(*node)), Enforced(Feature::Labels), Allowed, Kept, Nobody)
+                (Operator, Some(Labels(*node)), Enforced(Feature::Labels), Allowed, Kept, Nobody, Small)
             }
-            Self::SetLabelTable(_) => (Operator, None, Enforced(Feature::Quantities), Allowed, Kept, Nobody),
-            Self::SetPage(change) => (Operator, None, Enforced(change.feature()), Allowed, Kept, Nobody),
-            Self::RemoveMember(_) | Self::RemoveAbsentMembers { .. } => {
-                (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody)
+            Self::SetLabelTable(_) => (Operator, None, Enforced(Feature::Quantities), Allowed, Kept, Nobody, Large),
+            Self::SetPage(change) => (Operator, None, Enforced(change.feature()), Allowed, Kept, Nobody, Small),
+            Self::RemoveMember(_) => (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody, Small),
+            Self::RemoveAbsentMembers { .. } => {
+                (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody, Large)
             }
             Self::Invite { terms, .. } => {
                 let feature = with_endpoint(&terms.endpoint, Feature::Admission);
-                (with_terms(terms, Operator), None, feature, Allowed, Undone, for_owner(terms))
+                (with_terms(terms, Operator), None, feature, Allowed, Undone, for_owner(terms), Small)
             }
             Self::Admit { node, terms } => {
                 let feature = with_endpoint(&terms.endpoint, Feature::Admission);
-                (with_terms(terms, ByKey(*node)), None, feature, Allowed, Kept, for_owner(terms))
+                (with_terms(terms, ByKey(*node)), None, feature, Allowed, Kept, for_owner(terms), Small)
             }
-            Self::Expel(_) => (Operator, None, Enforced(Feature::Admission), Allowed, Kept, Nobody),
+            Self::Expel(_) => (Operator, None, Enforced(Feature::Admission), Allowed, Kept, Nobody, Small),
 
             Self::Compensate(_) => {
-                (Admin, None, Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Compensations))
+                (Admin, None, Assumed(Feature::Original), Allowed, Kept, Approvers(Scope::Compensations), Small)
             }
             Self::CompensateOnce { .. } => {
-                (Admin, None, Assumed(Feature::CompensationKeys), Allowed, Kept, Approvers(Scope::Compensations))
+                (Admin, None, Assumed(Feature::CompensationKeys), Allowed, Kept, Approvers(Scope::Compensations), Small)
             }
             Self::ClosePayout { .. } => {
-                (Admin, None, Enforced(Feature::Payouts), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::Payouts), Refused, Kept, Approvers(Scope::Payouts), Large)
             }
             Self::ClosePayoutWith(_) => {
-                (Admin, None, Enforced(Feature::PayoutTerms), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::PayoutTerms), Refused, Kept, Approvers(Scope::Payouts), Large)
             }
             Self::ReturnPayout { .. } => {
-                (Admin, None, Enforced(Feature::PayoutReturns), Refused, Kept, Approvers(Scope::Payouts))
+                (Admin, None, Enforced(Feature::PayoutReturns), Refused, Kept, Approvers(Scope::Payouts), Large)
             }
 
             Self::AddValidator(_) | Self::RemoveValidator(_) => {
-                (Admin, Some(Validators), Assumed(Feature::Original), Allowed, Undone, Nobody)
+                (Admin, Some(Validators), Assumed(Feature::Original), Allowed, Undone, Nobody, Small)
             }
-            Self::RetryBatch(_) => (Admin, None, Assumed(Feature::Original), Allowed, Undone, Nobody),
-            Self::RetryBatches => (Admin, None, Enforced(Feature::RetryAllBatches), Allowed, Undone, Nobody),
-            Self::AcceptLoss(_) => (Admin, None, Enforced(Feature::KeptRecords), Allowed, Kept, Nobody),
-            Self::ImportSets(_) => (Admin, None, Enforced(Feature::ImportedSets), Allowed, Kept, Nobody),
-            Self::StoreGroupChange { .. } => (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody),
+            Self::RetryBatch(_) => (Admin, None, Assumed(Feature::Original), Allowed, Undone, Nobody, Small),
+            Self::RetryBatches => (Admin, None, Enforced(Feature::RetryAllBatches), Allowed, Undone, Nobody, Small),
+            Self::AcceptLoss(_) => (Admin, None, Enforced(Feature::KeptRecords), Allowed, Kept, Nobody, Small),
+            Self::ImportSets(_) => (Admin, None, Enforced(Feature::ImportedSets), Allowed, Kept, Nobody, Small),
+            Self::StoreGroupChange { .. } => {
+                (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody, Small)
+            }
             Self::IssuePermit { role: TrustedRole::Super, .. } => {
-                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, AdmitsSuper)
+                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, AdmitsSuper, Small)
             }
             Self::IssuePermit { role: TrustedRole::Validator | TrustedRole::Follower, .. } => {
-                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, Nobody)
+                (Admin, None, Assumed(Feature::Permits), Allowed, Undone, Nobody, Small)
             }
-            Self::RevokePermit(digest) => (ByPermit(*digest), None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
-            Self::UsePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Kept, Nobody),
-            Self::AddOperator { .. } => (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody),
-            Self::RevokeOperator(_) => (Admin, None, Assumed(Feature::NamedOperators), Allowed, Kept, Nobody),
+            Self::RevokePermit(digest) => {
+                (ByPermit(*digest), None, Assumed(Feature::Permits), Allowed, Kept, Nobody, Small)
+            }
+            Self::UsePermit { .. } => (Admin, None, Assumed(Feature::Permits), Allowed, Kept, Nobody, Small),
+            Self::AddOperator { .. } => {
+                (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody, Small)
+            }
+            Self::RevokeOperator(_) => (Admin, None, Assumed(Feature::NamedOperators), Allowed, Kept, Nobody, Small),
         };
-
-        let is_large = self.selected_nodes().len() > 1
-            || matches!(self, Self::SyncList(_) | Self::SetLabelTable(_) | Self::RemoveAbsentMembers { .. })
-            || matches!(self, Self::ClosePayout { .. } | Self::ClosePayoutWith(_) | Self::ReturnPayout { .. });
-        Properties { role, target, feature, in_dispute, after_restore, consent, is_large }
+        Properties { role, target, feature, in_dispute, after_restore, consent, size }
     }
 
     /// The newest feature that the cluster must have before a super proposes this operation.

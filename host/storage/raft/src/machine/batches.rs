@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use std::{io, mem};
 
+use kernel::operator::properties::Size;
 use kernel::{Command, LogIndex, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};
@@ -39,7 +40,7 @@ impl EntryBatch {
     fn has_large_operation(&self) -> bool {
         self.entries.iter().any(|(entry, _)| {
             let EntryPayload::Normal(command) = &entry.payload else { return false };
-            command.operation().is_some_and(|operation| operation.properties().is_large)
+            command.operation().is_some_and(|operation| operation.properties().size == Size::Large)
         })
     }
 
