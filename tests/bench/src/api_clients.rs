@@ -60,7 +60,7 @@ impl ApiGroup {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
-    /// Reads one member, without a token.
+    /// Reads one member, without a token. As by default, a majority first confirms that the state is current.
     Read,
     /// Changes a member's class.
     Command,

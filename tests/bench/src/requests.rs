@@ -1,6 +1,6 @@
 //! The processor time of a small read and of a command, on three supers.
 //!
-//! The lower limit is a bare hyper server, which gets the same request as a command and does nothing with it. That
+//! The lower limit is a bare hyper server, which gets the same requests and does nothing with them. That
 //! server, each program and etcd take turns, so that a noisy machine affects all alike.
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,6 +16,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
+use local::separate_runtime::SeparateRuntime;
 use tokio::net::TcpListener;
 
 use crate::api_clients::{ApiGroup, Kind};
@@ -86,11 +87,34 @@ impl Cost {
     }
 }
 
+/// All measurements of one server.
+#[derive(Default)]
+struct Turns {
+    reads: Vec<Cost>,
+    commands: Vec<Cost>,
+}
+
+impl Turns {
+    fn add(&mut self, kind: Kind, cost: Cost) {
+        match kind {
+            Kind::Read => self.reads.push(cost),
+            Kind::Command => self.commands.push(cost),
+        }
+    }
+
+    fn read(&self) -> Result<Cost> {
+        Cost::median(&self.reads).context("no turn")
+    }
+
+    fn command(&self) -> Result<Cost> {
+        Cost::median(&self.commands).context("no turn")
+    }
+}
+
 struct Program {
     name: String,
     group: ApiGroup,
-    reads: Vec<Cost>,
-    commands: Vec<Cost>,
+    turns: Turns,
 }
 
 pub(crate) fn run(options: &Options) -> Result<()> {
@@ -106,7 +130,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         std::fs::create_dir(&folder)?;
         let name = binary.map_or_else(|| "pingward".to_owned(), |binary| binary.display().to_string());
         let group = ApiGroup::start(binary, &folder, MEMBERS)?;
-        programs.push(Program { name, group, reads: Vec::new(), commands: Vec::new() });
+        programs.push(Program { name, group, turns: Turns::default() });
     }
 
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
@@ -120,17 +144,18 @@ async fn measure(options: &Options, programs: &mut [Program]) -> Result<()> {
     let mut to_bare = programs.first().context("no program")?.group.requests()?;
     to_bare.server = SocketAddr::from((Ipv4Addr::LOCALHOST, u16::try_from(bare.read()?)?));
 
-    let mut of_bare = Vec::new();
+    let mut of_bare = Turns::default();
     let mut of_etcd = Vec::new();
     for _ in 0..options.turns {
-        let before = bare.usage()?.cpu_seconds();
-        let done = to_bare.clone().load(Kind::Command, options.clients, time).await?;
-        let seconds = bare.usage()?.cpu_seconds() - before;
-        of_bare.push(Cost::new(&done, Some(seconds), seconds, None));
+        for kind in [Kind::Read, Kind::Command] {
+            let before = bare.usage()?.cpu_seconds();
+            let done = to_bare.clone().load(kind, options.clients, time).await?;
+            let seconds = bare.usage()?.cpu_seconds() - before;
+            of_bare.add(kind, Cost::new(&done, Some(seconds), seconds, None));
 
-        for program in &mut *programs {
-            program.reads.push(measure_group(&program.group, Kind::Read, options.clients, time).await?);
-            program.commands.push(measure_group(&program.group, Kind::Command, options.clients, time).await?);
+            for program in &mut *programs {
+                program.turns.add(kind, measure_group(&program.group, kind, options.clients, time).await?);
+            }
         }
         if let Some(etcd) = &etcd {
             let (done, seconds) = etcd.load_values(options.clients, time, VALUE_BYTES).await?;
@@ -139,7 +164,7 @@ async fn measure(options: &Options, programs: &mut [Program]) -> Result<()> {
     }
 
     println!("\n{} clients; the median of {} turns", options.clients, options.turns);
-    print_table(Cost::median(&of_bare).context("no turn")?, Cost::median(&of_etcd), programs)
+    print_table(&of_bare, Cost::median(&of_etcd), programs)
 }
 
 async fn measure_group(group: &ApiGroup, kind: Kind, clients: usize, time: Duration) -> Result<Cost> {
@@ -159,10 +184,10 @@ async fn measure_group(group: &ApiGroup, kind: Kind, clients: usize, time: Durat
     Ok(Cost::new(&done, threads_s, leader.cpu_seconds()? - leader_before, Some(of_group()? - group_before)))
 }
 
-fn print_table(bare: Cost, etcd: Option<Cost>, programs: &[Program]) -> Result<()> {
+fn print_table(bare: &Turns, etcd: Option<Cost>, programs: &[Program]) -> Result<()> {
     let cell =
         |value: Option<f64>, digits: usize| value.map_or_else(|| "-".to_owned(), |value| format!("{value:.digits$}"));
-    let print = |name: &str, cost: Cost, peer: Option<Cost>| {
+    let print = |name: &str, cost: Cost, bare: Cost, peer: Option<Cost>| {
         println!(
             "{name:<12} {:>8.0} {:>7} {:>11} {:>7} {:>10.0} {:>9}",
             cost.per_second,
@@ -181,21 +206,22 @@ fn print_table(bare: Cost, etcd: Option<Cost>, programs: &[Program]) -> Result<(
         "{:<12} {:>8} {:>7} {:>11} {:>7} {:>10} {:>9}",
         "", "per s", "x etcd", "threads, us", "x bare", "leader, us", "all, us"
     );
-    print("bare hyper", bare, None);
     if let Some(etcd) = etcd {
-        print("etcd", etcd, None);
+        print("etcd", etcd, bare.command()?, None);
     }
-    for program in programs {
-        println!("{}", program.name);
-        print("  a read", Cost::median(&program.reads).context("no turn")?, None);
-        print("  a command", Cost::median(&program.commands).context("no turn")?, etcd);
+    let programs = programs.iter().map(|program| (program.name.as_str(), &program.turns));
+    for (name, turns) in [("bare hyper", bare)].into_iter().chain(programs) {
+        println!("{name}");
+        print("  a read", turns.read()?, bare.read()?, None);
+        print("  a command", turns.command()?, bare.command()?, etcd);
     }
     Ok(())
 }
 
-/// Runs the bare server until standard input ends. Like a node, it has one thread for each core.
+/// Runs the bare server until standard input ends. It has as many threads as a node has for requests.
 pub(crate) fn run_bare() -> Result<()> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let threads = SeparateRuntime::start("requests", 1, None)?;
+    let runtime = threads.handle();
     let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))?;
     println!("{}", listener.local_addr()?.port());
 
