@@ -16,5 +16,5 @@ mod trace;
 
 pub use ::commands::{client, failure, text};
 
-pub use crate::allocator::return_free_pages_at_once;
+pub use crate::allocator::return_free_pages_soon;
 pub use crate::commands::{definition, main};

@@ -143,7 +143,7 @@ fn main() -> anyhow::Result<ExitCode> {
         return Ok(pingward::main());
     }
     // What is measured in this process uses the allocator as a node does.
-    pingward::return_free_pages_at_once();
+    pingward::return_free_pages_soon();
     if let Ok(arguments) = std::env::var(followers::AS_FOLLOWERS) {
         return followers::run_followers(&arguments).map(|()| ExitCode::SUCCESS);
     }

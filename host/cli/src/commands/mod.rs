@@ -128,7 +128,7 @@ enum Command {
 
 /// Runs the command line and returns the exit code.
 pub fn main() -> ExitCode {
-    crate::allocator::return_free_pages_at_once();
+    crate::allocator::return_free_pages_soon();
     commands::main(&PROGRAM, |cli: Cli| cli.command.run())
 }
 
