@@ -48,9 +48,13 @@ struct Endpoint {
 
 /// A router that only finds the path of a request. [`serve`] does the rest.
 pub fn router(routes: Routes, app: &App) -> Router {
-    let mut by_route = BTreeMap::<_, Vec<_>>::new();
+    let mut by_route = BTreeMap::<_, Vec<Operation>>::new();
     for operation in routes.0 {
-        by_route.entry(operation.path.clone()).or_default().push(operation);
+        let operations = by_route.entry(operation.path.clone()).or_default();
+        // The second one would be ignored, and so would its right.
+        let is_new = operations.iter().all(|other| other.method != operation.method);
+        assert!(is_new, "{} {} is declared twice", operation.method, operation.path);
+        operations.push(operation);
     }
 
     let refusals = Arc::default();
