@@ -1,4 +1,6 @@
-//! Short names for the three basic reads. Rights, limits, handlers and metrics know only the routes under `/v1`.
+//! Short names for the three basic reads. They share the right, the limits, the handler and the metrics of their route.
+//!
+//! axum's `MatchedPath` keeps the short name. So a route that `access` recognises by that path must not get one.
 
 use axum::http::Uri;
 

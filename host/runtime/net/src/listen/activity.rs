@@ -195,7 +195,7 @@ impl Activity {
         }
     }
 
-    /// Wakes [`Self::expired`] only if its next check would be too late. So most requests cost no timer.
+    /// Wakes [`Self::expired`] only if its next check would be too late. So a busy connection rarely sets a timer.
     fn update(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.0.state.lock();
         state.apply(change);
