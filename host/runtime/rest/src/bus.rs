@@ -92,6 +92,8 @@ struct Inner {
     /// For each kind, the number of the last event that is no longer stored. It tells whether a reader of some kinds
     /// missed any of them.
     dropped: BTreeMap<EventKind, u64>,
+    /// The number that stands for the last events that were lost before they could be published; 0 = none.
+    last_loss: u64,
     /// Sends `number` to waiting readers. `None` = closed.
     last: Option<watch::Sender<u64>>,
 }
@@ -113,8 +115,13 @@ impl Events {
 
     /// Starts without events. `run` is the first part of each id.
     pub fn new(run: u64) -> Self {
-        let inner =
-            Inner { number: 0, stored: VecDeque::new(), dropped: BTreeMap::new(), last: Some(watch::Sender::new(0)) };
+        let inner = Inner {
+            number: 0,
+            stored: VecDeque::new(),
+            dropped: BTreeMap::new(),
+            last_loss: 0,
+            last: Some(watch::Sender::new(0)),
+        };
         Self { inner: Arc::new(Mutex::new(inner)), run }
     }
 
@@ -143,10 +150,11 @@ impl Events {
         }
     }
 
-    /// Gives every reader a gap, because `count` events of unknown kinds were lost before they could be published.
-    pub fn report_lost(&self, count: u64) {
+    /// Gives every reader a gap, because an unknown number of events of any kind were lost before they could be published.
+    pub fn report_lost(&self) {
         let mut inner = self.lock();
-        inner.number += count;
+        inner.number += 1;
+        inner.last_loss = inner.number;
 
         // The numbers of the stored events must have no gaps.
         inner.stored.clear();

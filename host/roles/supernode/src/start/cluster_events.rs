@@ -56,7 +56,7 @@ pub(super) async fn publish_cluster_events(
             }
             Err(RecvError::Lagged(missed)) => {
                 tracing::warn!(missed, "some events were not published; the history contains them");
-                events.report_lost(missed);
+                events.report_lost();
             }
             Err(RecvError::Closed) => return,
         }

@@ -118,6 +118,7 @@ impl Inner {
         let missed_one = kinds.iter().any(|kind| self.dropped.get(kind).is_some_and(|dropped| *dropped > *number));
         let before_stored = self.stored.front().map_or(self.number, |oldest| oldest.id.number - 1);
         let skipped = before_stored.saturating_sub(*number);
+        let were_all_published = *number >= self.last_loss;
         *number += skipped;
         if !missed_one {
             return None;
@@ -125,7 +126,7 @@ impl Inner {
 
         // The number of dropped events is only known for all kinds together.
         let wants_all_kinds = kinds.len() == EventKind::ALL.len();
-        Some(Gap { missed: wants_all_kinds.then_some(skipped) })
+        Some(Gap { missed: (wants_all_kinds && were_all_published).then_some(skipped) })
     }
 
     /// The next update after `number`, which moves to it, or to the last event if there is no update.
@@ -178,13 +179,15 @@ mod tests {
     async fn events_that_were_never_published_are_a_gap_for_every_reader() {
         let events = filled(2);
         let mut reader = events.subscribe(Start::Now, BANS).unwrap();
-        events.report_lost(10);
+        let mut reader_of_all = events.subscribe(Start::Now, ALL).unwrap();
+        events.report_lost();
         assert_eq!(reader.next().await, Some(GAP));
+        assert_eq!(reader_of_all.next().await, Some(GAP));
 
         publish(&events, EventKind::Ban, 1);
-        assert_eq!(numbers(&events, after("7-2"), ALL), [0, 13]);
-        assert_eq!(numbers(&events, after("7-12"), ALL), [13]);
-        assert_eq!(numbers(&events, Start::Recent(5), ALL), [13]);
+        assert_eq!(numbers(&events, after("7-2"), ALL), [0, 4]);
+        assert_eq!(numbers(&events, after("7-3"), ALL), [4]);
+        assert_eq!(numbers(&events, Start::Recent(5), ALL), [4]);
     }
 
     #[test]
