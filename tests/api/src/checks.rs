@@ -354,7 +354,7 @@ async fn the_cure_of_services_that_all_refuse_connections_names_no_origin() {
 
     let node = rig.read("/v1/nodes/follower-3").await;
     let cure = node["cause"]["cure"].as_str().unwrap();
-    assert!(cure.ends_with("Check that the service runs.") && !cure.contains("origin"), "{cure}");
+    assert!(cure.ends_with("Check that the service works.") && !cure.contains("origin"), "{cure}");
     assert_says(&rig.read(&path(3, "")).await, &[cure]);
 
     let health = rig.read("/v1/followers/summary").await["health"].to_string();

@@ -191,6 +191,9 @@ fn the_tutorial_pays_and_balances_only_fresh_mirrors() {
             shell.run_ok(&format!("{{ {line} }} >>jobs.log 2>&1"));
         } else if line.starts_with("pingward check") {
             wait_for_output(&mut shell, line, "2 passed, 1 failed");
+        } else if line.starts_with("pingward health --wait") {
+            // Its own limit would need a quick machine.
+            until("a ready super", || (shell.run_line(line).0 == 0).then_some(()));
         } else {
             shell.run_ok(line);
         }

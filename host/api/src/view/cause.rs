@@ -110,7 +110,8 @@ impl CauseKind {
     }
 }
 
-/// Whether a member's service gave no reply, like most others. An origin that stops does not explain that.
+/// Whether a member's service gave no reply that a check could read, like most others.
+/// An origin that stops does not explain that.
 pub fn shares_silence(member: &Member) -> bool {
     let failure = member.profile.service.as_deref().and_then(|service| service.failure);
     failure.is_some_and(|failure| failure.is_shared() && !failure.has_replied)
@@ -249,8 +250,8 @@ impl Cause {
         } else if is_catching_up {
             "Most other services do not fail like this now. Repair the service unless it catches up by itself."
         } else if facts.has_excuse(ExcuseKind::CommonCause) && shares_silence {
-            "Most other services give no reply either, so a shared host, a network or a super may be the cause. Check that \
-             the service runs."
+            "Most other services fail in the same way, so a shared host, a network or a super may be the cause. Check \
+             that the service works."
         } else if facts.has_excuse(ExcuseKind::CommonCause) {
             "The cause is probably the services' origin or a super. Keep the service running, and check that it catches up \
              when the others do."

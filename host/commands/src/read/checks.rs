@@ -68,7 +68,7 @@ pub(super) fn cluster_rows(checks: &ChecksStatus) -> Rows {
 
     // A new node is checked between rounds, and an old entry stays without a pass.
     let exceeds_passes = checks.last.as_ref().is_some_and(|last| checks.pool > last.passed as usize);
-    let remark = if exceeds_passes { "; passes before or since that round count too" } else { "" };
+    let remark = if exceeds_passes { "; some passed at another time" } else { "" };
 
     vec![
         ("checks", format!("{}, with {policy}{}", checks.mode, counts.unwrap_or_default())),
@@ -132,7 +132,7 @@ checks       failed in round 7, enforced
             &text(0),
             "
 checks  observe, with check-http; last round: 0 passed, 2 failed, 0 unknown
-pool    1 endpoint; passes before or since that round count too
+pool    1 endpoint; some passed at another time
 ",
         );
         assert!(text(1).ends_with("1 endpoint\n"));

@@ -17,10 +17,10 @@ const FAILED_CHECKS_HINT: &str = "most checks fail at once; `pingward explain NO
     of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
     check`; if the services are really broken, `pingward rounds accept`";
 
-/// The same advice if most services give no reply, which no origin explains.
-const NO_REPLIES_HINT: &str = "most services give no reply; `pingward explain NODE` shows why. Check that they run, and \
-    the supers' network, clocks and firewalls. If the check is wrong, run `pingward policy rollback check`; if the \
-    services are really broken, `pingward rounds accept`";
+/// The same advice if most services give no usable reply, which no origin explains.
+const NO_REPLIES_HINT: &str = "most checks get no usable reply; `pingward explain NODE` shows why. Check that the \
+    services run, and the supers' network, clocks and certificate authorities. If the check is wrong, run `pingward \
+    policy rollback check`; if the services are really broken, `pingward rounds accept`";
 
 /// A series of suspect rounds that is too long.
 #[derive(Clone, Copy, Debug)]
