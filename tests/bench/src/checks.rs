@@ -20,6 +20,14 @@ use crate::figures::{Samples, print_target};
 pub(crate) const PATH: &str = "/lastsync";
 const MAX_AGE: &str = "6h";
 
+/// The most checks over HTTPS per second. An nginx with OpenSSL 3.0 needs milliseconds for each handshake, and would fail more.
+const HTTPS_PER_SECOND: u64 = 100;
+
+/// How many of the members are checked over HTTPS.
+pub(crate) fn https_members(members: u32, round_ms: u64) -> u32 {
+    members.min(u32::try_from(round_ms * HTTPS_PER_SECOND / 1_000).unwrap_or(u32::MAX))
+}
+
 /// The sections of a super's config that enforce this check, also on loopback.
 pub(crate) fn config_sections() -> String {
     format!(
@@ -57,10 +65,12 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
 fn compare_engines(options: &Options, nginx: &Nginx, exporter: &Path, dir: &Path) -> Result<bool> {
     let exporter = Exporter::start(exporter, dir)?;
-    println!("{} members, rounds of {} ms; processor time of the checking process", options.members, options.round_ms);
+    println!("rounds of {} ms; processor time of the checking process", options.round_ms);
     let mut met = true;
-    for (scheme, address, target) in [("http", nginx.http, 0.25), ("https", nginx.https, 0.5)] {
-        let mut engine = EngineProcess::start(options, scheme, address, dir)?;
+    let over_http = ("http", nginx.http, options.members, 0.25);
+    let over_https = ("https", nginx.https, https_members(options.members, options.round_ms), 0.5);
+    for (scheme, address, members, target) in [over_http, over_https] {
+        let mut engine = EngineProcess::start(members, options.round_ms, scheme, address, dir)?;
         let (urls, time) = ([format!("{scheme}://{address}{PATH}")], Duration::from_millis(options.round_ms / 2));
         let (mut ours, mut theirs, mut passed) = (Samples::default(), Samples::default(), 0);
         // The first turn loads the authorities, and grows the heaps.
@@ -73,10 +83,10 @@ fn compare_engines(options: &Options, nginx: &Nginx, exporter: &Path, dir: &Path
             theirs.push(exporter.probe(&urls, time)?);
         }
         let (ours, theirs) = (ours.ms(50) * 1_000.0, theirs.ms(50) * 1_000.0);
-        println!("\n{scheme}, median µs per check");
+        println!("\n{scheme}, {members} members, median µs per check");
         println!("  {:<46} {ours:>8.0}", "pingward, with prepare and judge");
         println!("  {:<46} {theirs:>8.0}", "blackbox exporter");
-        let missing = options.members * options.rounds - passed;
+        let missing = members * options.rounds - passed;
         met &= print_target(&format!("{scheme}: time against the exporter"), ours / theirs, target, "x");
         met &= print_target(&format!("{scheme}: checks that did not pass"), missing.into(), 0.0, "");
     }

@@ -24,7 +24,7 @@ use test_cluster::kit::Process;
 use tokio::sync::Notify;
 
 use super::peers::trust_nginx;
-use super::{MAX_AGE, Options, PATH};
+use super::{MAX_AGE, PATH};
 use crate::cluster::{BenchCluster, join};
 
 /// Environment variable that starts this program as the engine's process.
@@ -39,9 +39,9 @@ pub(super) struct CheckedRound {
 }
 
 impl EngineProcess {
-    pub(super) fn start(options: &Options, scheme: &str, service: SocketAddr, dir: &Path) -> Result<Self> {
+    pub(super) fn start(members: u32, round_ms: u64, scheme: &str, service: SocketAddr, dir: &Path) -> Result<Self> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.env(AS_ENGINE, format!("{} {} {scheme} {service}", options.members, options.round_ms));
+        command.env(AS_ENGINE, format!("{members} {round_ms} {scheme} {service}"));
         trust_nginx(&mut command, dir).stdin(Stdio::piped()).stdout(Stdio::piped());
         Process::try_spawn("the engine", &mut command).map(Self)
     }
