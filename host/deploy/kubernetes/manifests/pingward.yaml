@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.14.0
   annotations:
-    checksum/pod: "af0fbe6998247ffdab385c6000e31cb0e703f97269c1f93aa4d82aeb217bfa94"
+    checksum/pod: "f26914a95d595ee0d8c77f1a24bc14184dfefe4bcc9c138660b1f74cdb4971f6"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
