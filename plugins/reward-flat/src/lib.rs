@@ -17,7 +17,7 @@ reasons! {
     /// Reasons for a member's points.
     enum Why of rule: &Flat {
         Answered: "answered",
-        Down: "did not answer, or failed the check",
+        Down: "did not answer",
         Unknown: "was not observed",
         NotPaid: "is suspended",
         TooYoung: format!("has been here for less than {} rounds", rule.min_age_rounds),
@@ -74,12 +74,6 @@ mod tests {
         let mut cluster = Cluster::new(4);
         assert_eq!(cluster.settle::<Flat>("{}", "+-?m").unwrap(), [10, 0, 0, 0]);
         assert_eq!(cluster.reasons, [Why::Answered, Why::Down, Why::Unknown, Why::Down]);
-    }
-
-    #[test]
-    fn the_reason_for_a_member_that_is_down_covers_a_failed_check() {
-        let reasons = describe::<Flat>("{}").unwrap().reasons;
-        assert_eq!(reasons[Why::Down as usize], "did not answer, or failed the check");
     }
 
     #[test]

@@ -24,7 +24,7 @@ const REASON_BYTES: usize = 200;
 /// The highest value that the host accepts for each part of a fee.
 const MAX_FEE: u64 = 1_000;
 /// The reasons that do not depend on the rules. The codes below are their indices.
-const FIXED_REASONS: [&str; 3] = ["did not answer, or failed the check", "was not observed", "is suspended"];
+const FIXED_REASONS: [&str; 3] = ["did not answer", "was not observed", "is suspended"];
 const DOWN: Why = Why(0);
 const UNKNOWN: Why = Why(1);
 const SUSPENDED: Why = Why(2);

@@ -207,17 +207,14 @@ const EARLIER_VERSIONS: &[&str] = &[
     "sha256:4f97fe41edb348c8aa5d4834a0a5efe323adbe075bbc33953ce5eee1b49203b7", // cosmos-window
     "sha256:1174f0b21b42e68fc6416a585444c18004988f6113e7b754dd7d95e301f4fadf", // lido-csm
     "sha256:fccde4696c13ad6147a4fd2265e0fc50edd6d09a22037ebbc31e12f530bad78c", // network-share
-    "sha256:6bf695881ac7ef192c71a4cc6cffed97cf5ad7c29c89e1f53ba6eb6c7addc9f7", // network-share
     "sha256:c3b881a96b7b0aa7157fd0f6d524e5e2f4e4af6c2552bdd5447bde8723ec8d67", // ntp-pool
     "sha256:e48773f54e21dac914c31d83b3e4e0b0fb2ecb495bffbde8c6ec1b544e54578b", // owner-cap
     "sha256:38c1a383d807efe9a3414a117c33edd34b6676cf46bf5f7a91d2070670605f3e", // oxen-credit
     "sha256:73e6ccd3447d69052249c0d1ccafa9558cf1d2228b3a96fc2432c18ceea98eb8", // reward-flat
-    "sha256:9322b6c84e6c8ba5e20d127920cbe00eb5a6e8c8a8892bf81b952dd27fd84684", // reward-flat
     "sha256:365a56a9b6abca6b1c1dc6ea9eb1bcd9dc2e3e431916ce130ac3a5423f8d8bfe", // reward-table
     "sha256:c1159f3df65a27aa0560918796539ac1e1079b72a9d258644ce89a5f58d78828", // reward-table
     "sha256:c1e811daec6f8174aa39c581611b6d2854e9e42eb2f2af3c843ecadfb14d1679", // reward-table
     "sha256:b546a5b4d55b8e9d7646c73a6fbd99736d8d0dee92dabfb7301b0bd94c190b57", // reward-table
-    "sha256:d3750909ba6f2dc4863be479b8de61207e74b468ab30d5951dc0456d69c59058", // reward-table
     "sha256:936c1ada7178d224565978bbfcffba93bdc353666f85cf12268540d43a6c6064", // ripe-atlas
     "sha256:e6637dcfdc001e1f52833d9a02ba3d87bc471ffd6469f8decb6ec9fb9dcbc17f", // rpc-ban
     "sha256:9f8d08ed2c188fbd8a54d73aabf317967c586e023860048c1f60d4b970ced734", // rpc-ban

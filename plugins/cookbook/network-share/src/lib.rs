@@ -22,7 +22,7 @@ reasons! {
     enum Why of rule: &NetworkShare {
         Full: "answered: full pay",
         Shared: format!("answered, and shares {} points with the others in its network", rule.network_points()),
-        Down: "did not answer, or failed the check",
+        Down: "did not answer",
         Unknown: "was not observed",
         NotPaid: "is suspended",
     }
