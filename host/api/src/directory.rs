@@ -1,22 +1,28 @@
 //! The directory: the addresses of supers and validators, and the keys of all validator sets, signed by a super. See
 //! `protocol.md#identity`. `pingward verify` can read the validators' keys from it.
 
+mod sets;
+#[cfg(test)]
+mod tests;
+
 use std::collections::BTreeSet;
 
 use config::PeerAddress;
 use kernel::base::envelope::{DIRECTORY_TYPE, verify};
-use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
-use kernel::records::validators::least_quorum;
-use kernel::{ClusterId, Genesis, NodeId, Signature, State};
+use kernel::{ClusterId, Feature, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use self::sets::{
+    EarlierEntry, KnownSet, SetEntry, SetError, SetName, SetStatus, Signers, SpanView, TenureEntry, TenureView,
+};
+use self::sets::{set_entries, tenure_entries};
 use crate::envelope::{Envelope, from_base64};
 use crate::view::{RecordFeeView, RecordRange};
 
 /// A directory is valid for this time after it was signed, ms.
 pub const VALID_MS: u64 = 7 * 24 * 3_600_000;
-/// Maximum size of a directory, bytes. The limits on keys and on ranges of records keep it below this.
+/// Maximum size of a directory, bytes. The limits on keys, tenures and ranges of records keep it below this.
 pub const BYTES: usize = 4 << 20;
 
 /// The signed content. Its type is `application/vnd.pingward.directory+json`.
@@ -64,13 +70,17 @@ pub struct ValidatorSet {
     pub set: Vec<ValidatorEntry>,
     /// The keys of this set and of earlier ones. A certificate is checked against the version that it names.
     pub sets: Vec<SetEntry>,
+    /// What the ended sets among them have sealed; their other proofs are invalid. Absent below feature level 14.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenures: Option<Vec<TenureEntry>>,
     /// The sets of earlier cluster incarnations, to verify the records that they sealed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierEntry>,
     /// The records that all these sets have sealed, without those that are given up. Nodes find their gaps with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sealed: Vec<RecordRange>,
-    /// The sealed records that all validators have deleted by their limits, or whose loss an admin has accepted.
+    /// The sealed records that all validators have deleted by their limits, or whose loss an admin has accepted, or
+    /// whose set is withdrawn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up: Vec<RecordRange>,
     /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes measure the age of records by it. Releases
@@ -85,15 +95,6 @@ pub struct ValidatorSet {
     pub record_fee: Option<RecordFeeView>,
 }
 
-/// The validator sets of an earlier cluster incarnation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct EarlierEntry {
-    /// The incarnation, as `id#genesis`.
-    pub cluster: String,
-    /// Its validator sets.
-    pub sets: Vec<SetEntry>,
-}
-
 /// A validator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ValidatorEntry {
@@ -103,15 +104,6 @@ pub struct ValidatorEntry {
     pub name: String,
     /// The gRPC address, `host:port`.
     pub address: String,
-}
-
-/// The keys of one version of a validator set.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct SetEntry {
-    /// The version of the set.
-    pub version: u64,
-    /// The public keys, 64 hex digits each.
-    pub keys: Vec<String>,
 }
 
 /// Why a directory is rejected.
@@ -176,11 +168,13 @@ impl Directory {
                 version: validators.version,
                 quorum: state.quorum() as u64,
                 set: set.collect(),
-                sets: entries(&validators.sets),
+                sets: set_entries(&validators.sets, validators.limits.as_ref()),
+                tenures: state.has(Feature::Tenures).then(|| tenure_entries(validators.limits.as_ref())),
                 earlier: earlier
                     .map(|incarnation| EarlierEntry {
                         cluster: cluster(incarnation.genesis),
-                        sets: entries(&incarnation.sets),
+                        sets: set_entries(&incarnation.sets, incarnation.limits.as_ref()),
+                        tenures: tenure_entries(incarnation.limits.as_ref()),
                     })
                     .collect(),
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),
@@ -277,41 +271,6 @@ impl Directory {
     pub fn earlier_incarnations(&self) -> Vec<Genesis> {
         self.validators.earlier.iter().filter_map(|entry| parse_genesis(&entry.cluster)).collect()
     }
-
-    /// What this directory tells a later incarnation about past records.
-    pub fn record_facts(&self) -> RecordFacts {
-        let earlier = self.validators.earlier.iter().map(|entry| (&entry.cluster, &entry.sets));
-        let sets_of = |(cluster, sets): (&String, &Vec<SetEntry>)| {
-            let keys = |set: &SetEntry| set.keys.iter().filter_map(|key| NodeId::parse(key).ok()).collect();
-            let sets = sets.iter().map(|set| (set.version, keys(set))).collect();
-            Some(EarlierSets { genesis: parse_genesis(cluster)?, sets })
-        };
-        let sets = earlier.chain([(&self.cluster, &self.validators.sets)]).filter_map(sets_of).collect();
-
-        let given_up = RecordRange::to_set(&self.validators.given_up);
-        let sealed = RecordRange::to_set(&self.validators.sealed).union(&given_up);
-        RecordFacts { sets, past: PastRecords { supers: self.super_keys(), sealed, given_up } }
-    }
-
-    /// The keys of one version of the validator set of this cluster or an earlier incarnation, and its smallest possible
-    /// quorum.
-    pub fn set_in(&self, cluster: &str, version: u64) -> Option<(BTreeSet<NodeId>, usize)> {
-        let earlier = || self.validators.earlier.iter().find(|entry| entry.cluster == cluster).map(|entry| &entry.sets);
-        let sets = if cluster == self.cluster { &self.validators.sets } else { earlier()? };
-        let set = sets.iter().find(|set| set.version == version)?;
-        let keys: BTreeSet<NodeId> = set.keys.iter().filter_map(|key| NodeId::parse(key).ok()).collect();
-        // No setting allows a quorum below two thirds plus one, so any sealed batch has at least this many signatures.
-        let quorum = least_quorum(set.keys.len());
-        Some((keys, quorum))
-    }
-}
-
-fn entries(sets: &[(u64, Vec<NodeId>)]) -> Vec<SetEntry> {
-    let entry = |(version, keys): &(u64, Vec<NodeId>)| SetEntry {
-        version: *version,
-        keys: keys.iter().map(ToString::to_string).collect(),
-    };
-    sets.iter().map(entry).collect()
 }
 
 fn pinned_address(node: &str, address: &str) -> Option<PeerAddress> {

@@ -441,3 +441,13 @@ pub struct RetryBody {
     #[serde(default)]
     pub reason: String,
 }
+
+/// The sets of validators to withdraw, or to reinstate.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetsBody {
+    /// Each is a version such as `"3"`, or `"GENESIS:3"` for a set of an earlier incarnation; from 1 to 1,000.
+    pub sets: Vec<String>,
+    /// Reason for the change log, at most 200 characters.
+    pub reason: String,
+}

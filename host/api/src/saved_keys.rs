@@ -2,7 +2,7 @@
 
 use kernel::NodeId;
 
-use crate::directory::{Directory, SetEntry};
+use crate::directory::Directory;
 use crate::envelope::Envelope;
 use crate::problem::{Code, Problem};
 use crate::view::to_json;
@@ -35,15 +35,5 @@ impl SavedKeys {
             return Err(Problem::new(Code::NotImported, detail).hint(HINT));
         }
         Ok(Self { directory, signer, envelope })
-    }
-
-    /// The number of its sets that another directory lacks.
-    pub fn sets_missing_in(&self, other: &Directory) -> usize {
-        let missing = |cluster: &str, sets: &[SetEntry]| {
-            sets.iter().filter(|set| other.set_in(cluster, set.version).is_none()).count()
-        };
-        let validators = &self.directory.validators;
-        let earlier: usize = validators.earlier.iter().map(|entry| missing(&entry.cluster, &entry.sets)).sum();
-        earlier + missing(&self.directory.cluster, &validators.sets)
     }
 }

@@ -7,6 +7,7 @@ mod reader;
 pub mod record;
 mod resume;
 pub mod saved;
+pub(crate) mod sets;
 pub mod statement;
 pub(crate) mod submission;
 pub mod submit;

@@ -296,12 +296,17 @@ fn check_ranges(set: &RecordSet) -> Result<(), Malformed> {
 }
 
 pub fn write_holdings(from: &Holdings) -> Vec<u8> {
-    encode(&Holdings { stored: limit_ranges(&from.stored), deleted: limit_ranges(&from.deleted), as_of: from.as_of })
+    encode(&Holdings {
+        stored: limit_ranges(&from.stored),
+        deleted: limit_ranges(&from.deleted),
+        as_of: from.as_of,
+        withdrawn: from.withdrawn.as_ref().map(limit_ranges),
+    })
 }
 
 pub fn read_holdings(bytes: &[u8]) -> Result<Holdings, Malformed> {
     let holdings: Holdings = decode(bytes, "ranges of records that cannot be read")?;
-    check_ranges(&holdings.stored).and(check_ranges(&holdings.deleted))?;
+    [&holdings.stored, &holdings.deleted].into_iter().chain(&holdings.withdrawn).try_for_each(check_ranges)?;
     Ok(holdings)
 }
 

@@ -2,6 +2,7 @@
 
 mod imports;
 mod private;
+mod sets;
 
 use std::fs;
 use std::path::Path;

@@ -251,7 +251,7 @@ codes! {
         "the node knows only some of the records, and cannot ask the validators; a super forgets a record when it expires",
         "ask a validator or a follower, with all 64 digits of the digest";
     RecordDeleted "record_deleted" 410 "the record is not among those that the cluster keeps",
-        "if it was sealed, all validators have deleted it by their limits, or an admin has accepted its loss",
+        "if it was sealed, all validators have deleted it by their limits, or an admin has accepted its loss or withdrawn its validators",
         "check the digest, and look for the record in an export; if it may not be sealed yet, ask a super";
     UnknownBatch "unknown_batch" 404 "there is no such batch",
         "the batch does not exist or is sealed", "`pingward validators list` shows the batches that are stuck";

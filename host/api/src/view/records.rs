@@ -168,6 +168,12 @@ pub enum ImportRefusal {
     /// The node does not know the version of the set that the certificate names.
     #[error("the node does not know the set of validators that signed them")]
     UnknownSet,
+    /// An admin has withdrawn that set.
+    #[error("an admin has withdrawn the set of validators that signed them")]
+    WithdrawnSet,
+    /// That set has ended, and never sealed these numbers or times.
+    #[error("the set of validators that signed them has ended, and never sealed them")]
+    OutsideTenure,
     /// No quorum of that set has signed these records.
     #[error("their certificate is not signed by a quorum of the validators")]
     BadCertificate,

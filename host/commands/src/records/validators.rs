@@ -8,6 +8,7 @@ use http::Method;
 use serde::de::IgnoredAny;
 
 use super::reader::ReaderOptions;
+use super::sets::{ListSets, WithdrawSets, lone_signer_warning, read_directory};
 use crate::block_on;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
@@ -25,6 +26,8 @@ pub enum Validators {
     Add(AddValidator),
     Remove(RemoveValidator),
     Keys(Keys),
+    Sets(ListSets),
+    Withdraw(WithdrawSets),
 }
 
 impl Validators {
@@ -38,6 +41,8 @@ impl Validators {
             Self::Add(add) => add.run().await,
             Self::Remove(remove) => remove.run().await,
             Self::Keys(keys) => keys.run().await,
+            Self::Sets(sets) => sets.run().await,
+            Self::Withdraw(withdraw) => withdraw.run().await,
         }
     }
 }
@@ -189,6 +194,8 @@ impl AddValidator {
 ///
 /// The command fails while the validator has the last copy of a sealed record. To replace a validator, add the new one
 /// first, and wait until `pingward validators list` shows that it misses no records.
+///
+/// The removed key still counts within the tenures of its earlier sets. The command names those in which it was alone.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward validators remove validator-1 --reason 'the machine is sold'")]
@@ -212,6 +219,16 @@ impl RemoveValidator {
         let body = Reason { reason: self.reason };
         let force = if self.force { "?force=true" } else { "" };
         let answer = api.send(Method::DELETE, &format!("{ROUTE}/{key}{force}"), &body).await?;
-        self.connection.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))
+        self.connection.output.show(&answer, |_: &IgnoredAny| format!("removed {key} from the set of validators\n"))?;
+
+        // Only the directory after the removal shows whether the set that has just ended has sealed anything.
+        let directory = read_directory(&api).await.map_err(|failure| {
+            let message = format!("the validator is removed, but its earlier sets cannot be read: {}", failure.message);
+            Failure::new(message, "see `pingward validators sets`: a set with one key trusts that key alone")
+        })?;
+        if let Some(warning) = lone_signer_warning(&directory, key) {
+            note(&warning);
+        }
+        Ok(())
     }
 }

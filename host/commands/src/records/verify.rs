@@ -2,12 +2,15 @@
 
 use std::path::PathBuf;
 
-use api::directory::Directory;
+use api::directory::{Directory, SetError, Signers};
 use api::view::{RecordView, to_json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use kernel::records::certificate::Certificate;
+use kernel::records::tenure::ProofScope;
+use numbers::RecordNumbers;
+use reliance::Reliance;
 use serde_json::Value;
 use spool::Spool;
 use summary::{ProvenFacts, Summary};
@@ -21,11 +24,15 @@ use crate::failure::Failure;
 use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
 
+mod numbers;
 #[cfg(test)]
 mod protocol_tests;
+mod reliance;
 mod spool;
 mod statements;
 mod summary;
+#[cfg(test)]
+mod tenure_tests;
 #[cfg(test)]
 pub(super) mod tests;
 
@@ -39,7 +46,9 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 /// code 1.
 ///
 /// The file may have any size. For several records, the result names their sequence numbers and the gaps between them.
-/// A gap is no failure; a damaged line is.
+/// A gap is no failure. A damaged line is one, and so are two different records with one number.
+///
+/// An ended set of validators counts only for what it has sealed. The result names each such set that it relies on.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward validators keys > keys.new && mv keys.new keys.json
@@ -77,6 +86,7 @@ impl Verify {
         let is_json = self.output.output == Format::Json;
         let mut verifier = RecordVerifier { keys, body, last: None };
         let mut summary = keys.map(Summary::new);
+        let mut numbers = RecordNumbers::default();
         let mut digests = Spool::new(",\n");
         let mut times = Spool::new(",\n");
 
@@ -91,6 +101,7 @@ impl Verify {
                     if is_json && !summary.has(facts.genesis, *sequence) {
                         times.push(&format!("    \"{digest}\": {}", to_json(&facts.seen_by_ms)))?;
                     }
+                    numbers.add(facts.genesis, &saved.record)?;
                     summary.add(saved, facts);
                 }
                 (Ok(_), None) => {}
@@ -99,6 +110,9 @@ impl Verify {
             next = file.next_value()?;
         }
 
+        if summary.as_ref().is_some_and(Summary::may_repeat) {
+            numbers.check().map_err(|conflict| conflict.at(&file.name))?;
+        }
         if let Some(refused) = summary.as_ref().filter(|summary| self.body.is_some() && summary.refused > 0) {
             return Err(refused_file(refused));
         }
@@ -123,10 +137,11 @@ impl Verify {
         let is_json = self.output.output == Format::Json;
         let mut texts = Spool::new(if is_json { ",\n" } else { "\n" });
         let mut count = 0_u64;
+        let mut reliance = Reliance::default();
 
         let mut next = Some(first);
         while let Some(value) = next {
-            match statements::verify(value, keys) {
+            match statements::verify(value, keys, &mut reliance) {
                 Ok(view) if is_json => texts.push(&format!("    {}", indented(&to_json(&view), "    ")))?,
                 Ok(view) => texts.push(&(holding_text(&view) + &statements::remarks(&view, keys)))?,
                 Err(why) => file.reject(why),
@@ -138,14 +153,16 @@ impl Verify {
         if let Some(failure) = faults(&file) {
             return Err(failure);
         }
-        keys.ok_or_else(unknown_signers)?;
+        let keys = keys.ok_or_else(unknown_signers)?;
 
         if !is_json {
             print(&format!("valid: {}\n", pluralize(&count, "statement", "statements")))?;
+            reliance.lines(keys, "statement", "statements").iter().try_for_each(|line| print(&format!("{line}\n")))?;
             return texts.write_to(print);
         }
 
-        print("{\n  \"statements\": [\n")?;
+        print(&format!("{{\n  \"earlier_sets\": {},\n", indented(&reliance.to_json(keys), "  ")))?;
+        print("  \"statements\": [\n")?;
         texts.write_to(print)?;
         print(&format!("\n  ],\n  \"valid\": {count}\n}}\n"))
     }
@@ -260,7 +277,8 @@ impl RecordVerifier<'_> {
         }
 
         let seen_by_ms = self.check_signers(&certificate, &digest)?;
-        let facts = ProvenFacts { genesis: certificate.attestation.cluster.genesis, seen_by_ms };
+        let signed = &certificate.attestation;
+        let facts = ProvenFacts { genesis: signed.cluster.genesis, set_version: signed.set_version, seen_by_ms };
         self.last = Some((certificate, facts));
         Ok(facts)
     }
@@ -279,18 +297,29 @@ impl RecordVerifier<'_> {
             return Err(Failure { hint: Some(hint.into()), ..failure });
         }
 
-        let version = certificate.attestation.set_version;
-        let (set, quorum) = keys.set_in(&cluster, version).ok_or_else(|| unknown_set(version))?;
-        certificate.check(&set, quorum).map_err(|why| invalid(digest, &why.to_string()))?;
+        let signers = keys.signers_of(&ProofScope::of_batch(certificate));
+        let Signers { keys, quorum } = signers.map_err(|error| set_failure(error, |why| invalid(digest, why)))?;
+        certificate.check(&keys, quorum).map_err(|why| invalid(digest, &why.to_string()))?;
         Ok(certificate.times.as_ref().and_then(|times| times.seen_by_ms(quorum)))
     }
 }
 
-fn unknown_set(version: u64) -> Failure {
-    Failure::new(
-        format!("the keys file has no set of version {version}"),
-        "get a newer file with `pingward validators keys`",
-    )
+/// `invalid` makes the failure of a proof that is not to be trusted.
+fn set_failure(error: SetError, invalid: impl FnOnce(&str) -> Failure) -> Failure {
+    match error {
+        SetError::Unknown(version) => Failure::new(
+            format!("the keys file has no set of version {version}"),
+            "get a newer file with `pingward validators keys`",
+        ),
+        SetError::Withdrawn(_) => {
+            let hint = "do not trust it; `pingward changes` has the admin's reason";
+            Failure { hint: Some(hint.into()), ..invalid(&error.to_string()) }
+        }
+        SetError::OutsideTenure(..) => {
+            let hint = "do not trust it, and tell the cluster's operator: somebody may have the keys of that set";
+            Failure { hint: Some(hint.into()), ..invalid(&error.to_string()) }
+        }
+    }
 }
 
 fn invalid(digest: &str, why: &str) -> Failure {

@@ -7,6 +7,7 @@ mod files;
 mod history;
 mod network;
 mod service;
+mod sets;
 mod system;
 mod url;
 

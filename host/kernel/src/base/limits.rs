@@ -253,8 +253,10 @@ pub const VALIDATORS: usize = 64;
 /// Most batches that validators work on at a time: the maximum of `records.handed_out`.
 pub const OPEN_BATCHES: usize = 64;
 /// Most keys in all versions of the validator set together, which a directory must hold. No set is ever dropped, so no
-/// validator can be added beyond this. Replacing one of seven validators takes 15 keys.
+/// validator can be added beyond this. Replacing one of seven validators takes 15 keys and two tenures.
 pub const VALIDATOR_KEYS: usize = 25_000;
+/// The longest tenure takes the space of this many keys in a directory, and counts as such towards [`VALIDATOR_KEYS`].
+pub const TENURE_KEYS: usize = 6;
 /// Latest versions of the validator set that were stored before [`Feature::KeptRecords`](crate::Feature::KeptRecords).
 pub const VALIDATOR_SETS: usize = 256;
 /// Most ranges in a report of the records that a node has, and in the state's list of past records. A store without

@@ -110,6 +110,7 @@ impl State {
             self.upgrade_memory(from, fx);
             self.upgrade_hold(from, fx);
             self.begin_paid_lines(from);
+            self.begin_tenures(from, fx);
 
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
             fx.add_change(ChangeLogEntry { now_ms, ..change });

@@ -33,6 +33,8 @@ pub struct Welcome {
     pub validator_set_version: u64,
     /// Whether an earlier incarnation had validators. Records can then exist without a set.
     pub had_validators: bool,
+    /// A directory from before this log index lacks a tenure or a withdrawal; 0 = none has changed.
+    pub keys_changed_at: LogIndex,
     /// See [`State::ancestors`]; `None` = not reported.
     pub ancestors: Option<Vec<Genesis>>,
     /// The active and the scheduled policies; `None` = not reported.
@@ -112,6 +114,7 @@ pub struct WelcomeContent {
     interval_ms: u64,
     membership_index: LogIndex,
     set_version: u64,
+    keys_changed_at: Option<LogIndex>,
     policies: [(Option<Digest>, Option<ScheduledActivation>); Slot::ALL.len()],
 }
 
@@ -127,7 +130,15 @@ impl WelcomeContent {
         let interval_ms = state.announced_interval_ms();
         let membership_index = meta.membership_index;
         let set_version = state.validators.version;
-        Self { leader: meta.leader, settings_version, interval_ms, membership_index, set_version, policies }
+        Self {
+            leader: meta.leader,
+            settings_version,
+            interval_ms,
+            membership_index,
+            set_version,
+            keys_changed_at: meta.keys_changed_at,
+            policies,
+        }
     }
 
     /// Whether active or scheduled policies differ.
@@ -157,6 +168,7 @@ impl State {
             observers: u32::try_from(settings.observers).unwrap_or(u32::MAX),
             validator_set_version: self.validators.version,
             had_validators: self.validators.earlier.is_some(),
+            keys_changed_at: meta.keys_changed_at.unwrap_or(LogIndex(0)),
             ancestors: Some(self.ancestors().to_vec()),
             policies: Some(policies(self)),
             time_ms: Some(now_ms),

@@ -131,6 +131,8 @@ impl State {
             Operation::RetryBatch(batch) => self.retry_batch(*batch, decision, fx),
             Operation::AcceptLoss(lost) => self.accept_loss(lost, decision, fx),
             Operation::ImportSets(sets) => self.import_sets(sets, decision, fx),
+            Operation::WithdrawSets(sets) => self.withdraw_sets(sets, true, decision, fx),
+            Operation::ReinstateSets(sets) => self.withdraw_sets(sets, false, decision, fx),
             Operation::RetryBatches => self.retry_batches(decision, fx),
         }
     }

@@ -208,6 +208,9 @@ impl Operation {
             Self::RetryBatches => (Admin, None, Enforced(Feature::RetryAllBatches), Allowed, Undone, Nobody, Small),
             Self::AcceptLoss(_) => (Admin, None, Enforced(Feature::KeptRecords), Allowed, Kept, Nobody, Small),
             Self::ImportSets(_) => (Admin, None, Enforced(Feature::ImportedSets), Allowed, Kept, Nobody, Small),
+            Self::WithdrawSets(_) | Self::ReinstateSets(_) => {
+                (Admin, None, Enforced(Feature::Tenures), Allowed, Kept, Nobody, Small)
+            }
             Self::StoreGroupChange { .. } => {
                 (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody, Small)
             }

@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 use crate::base::cbor;
 use crate::base::envelope::{STATEMENT_TYPE, verify};
 use crate::records::certificate::{ProofError, check_quorum};
+use crate::records::tenure::ProofScope;
 use crate::records::tree::{self, Tree};
 use crate::{
     ClusterId, Digest, Effects, Feature, LogIndex, NodeId, Points, Rejection, Reply, RoundId, Signature, Standing,
@@ -255,6 +256,7 @@ impl State {
         }
         let checked = seal.signed.check(&self.validators.keys(), self.quorum());
         checked.map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
+        self.extend_tenure(&ProofScope::of_statement(statement));
         self.meta.statement = Some(StatementLink { round: statement.round, sealed_at: fx.index });
         Ok(Reply::Done)
     }

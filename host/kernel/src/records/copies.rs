@@ -11,6 +11,7 @@
 //! a           lack it                         scarce
 //! none        lack it                         lost
 //! none        deleted it, by their limits     given up, on purpose
+//! none        keep it for a withdrawn set     given up, on purpose
 //! none        one has not reported yet        not counted as lost, because that one may have it
 //! ```
 
@@ -23,7 +24,7 @@ use minicbor::{Decode, Encode};
 use super::past::{PastRecords, RecordFacts};
 use super::record_set::RecordSet;
 use super::retention::deleted_by_all;
-use super::validators::{Validator, least_quorum};
+use super::validators::least_quorum;
 use crate::{LogIndex, NodeId, State};
 
 /// Most seals after a report whose signers are looked up. Reports are about a second old.
@@ -42,6 +43,24 @@ pub struct Holdings {
     /// The sets cover all seals of the current incarnation up to this log index, and may cover later ones.
     #[n(2)]
     pub as_of: LogIndex,
+    /// The records of withdrawn sets, which the node keeps but does not send. They are not in `stored`. `None` if the
+    /// node cannot tell them apart: it is still looking for them, or runs a release before 0.15.0.
+    #[n(3)]
+    pub withdrawn: Option<RecordSet>,
+}
+
+impl Holdings {
+    /// The stored records that count as copies. `withdrawn` is the result of [`reported_withdrawn`].
+    pub fn copies(&self, withdrawn: &RecordSet) -> RecordSet {
+        self.stored.clone().without(self.withdrawn.as_ref().unwrap_or(withdrawn))
+    }
+}
+
+/// The records that any of these nodes keeps for a withdrawn set. Only certificates show which those are, because tenures
+/// can overlap or be unknown. A node's word counts only within `tenures`, those of the withdrawn sets.
+pub fn reported_withdrawn<'a>(reports: impl IntoIterator<Item = &'a Holdings>, tenures: &RecordSet) -> RecordSet {
+    let reported = reports.into_iter().filter_map(|holdings| holdings.withdrawn.as_ref());
+    reported.fold(RecordSet::default(), RecordSet::union).intersection(tenures)
 }
 
 /// What a super has received on a validator's latest stream.
@@ -84,6 +103,7 @@ pub struct ValidatorCounts {
 pub struct Copies {
     sealed: RecordSet,
     given_up: RecordSet,
+    withdrawn: RecordSet,
     validators: BTreeMap<NodeId, ValidatorCopy>,
 }
 
@@ -92,20 +112,28 @@ impl Copies {
     pub fn count(state: &State, reports: &BTreeMap<NodeId, StorageReport>, now_ms: u64) -> Self {
         // A validator that is added after a restore may bring the records of earlier incarnations.
         let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
-        let copy = |row: &Validator| match reports.get(&row.node) {
-            Some(report) => (row.node, ValidatorCopy::of(state, row.node, report, now_ms)),
-            None => {
-                let is_unknown = row.has_connected || has_past;
-                (row.node, ValidatorCopy { is_unknown, is_new: !is_unknown, ..ValidatorCopy::default() })
-            }
-        };
-        let validators: BTreeMap<_, _> = state.validators.set.iter().map(copy).collect();
+        let holdings = state.validators.set.iter().filter_map(|row| reports.get(&row.node)?.holdings.as_ref());
+        let withdrawn = reported_withdrawn(holdings, &state.withdrawn_tenures());
+
+        let mut validators = BTreeMap::new();
+        for row in &state.validators.set {
+            let is_unknown = row.has_connected || has_past;
+            let copy = match reports.get(&row.node) {
+                Some(report) => ValidatorCopy::of(state, row.node, report, &withdrawn, now_ms),
+                None => ValidatorCopy { is_unknown, is_new: !is_unknown, ..ValidatorCopy::default() },
+            };
+            validators.insert(row.node, copy);
+        }
 
         // After a restore, the validators can have records that the state does not know.
         let stored = validators.values().flat_map(|copy| copy.stored.ranges());
         let earlier: RecordSet = stored.filter(|(genesis, _)| *genesis != state.meta.cluster.genesis).collect();
-        let mut copies =
-            Self { sealed: state.sealed_records().union(&earlier), given_up: state.given_up_records(), validators };
+        let mut copies = Self {
+            sealed: state.sealed_records().union(&earlier),
+            given_up: state.given_up_records(),
+            withdrawn,
+            validators,
+        };
         for copy in copies.validators.values_mut() {
             copy.stored = copies.sealed.clone().intersection(&copy.stored);
         }
@@ -174,7 +202,7 @@ impl Copies {
 
     /// What the state must remember, so that the count stays right when the validators or their limits change.
     pub fn facts(&self) -> RecordFacts {
-        let given_up = self.deleted().intersection(&self.sealed).without(&self.stored());
+        let given_up = self.unwanted().intersection(&self.sealed).without(&self.stored());
         let past = PastRecords { sealed: self.sealed.clone(), given_up, ..PastRecords::default() };
         RecordFacts { sets: Vec::new(), past }
     }
@@ -194,42 +222,50 @@ impl Copies {
         self.validators.values().fold(RecordSet::default(), |all, copy| all.union(&copy.stored))
     }
 
-    fn deleted(&self) -> RecordSet {
-        deleted_by_all(self.validators.values().filter(|copy| !copy.is_new).map(|copy| copy.deleted.clone()))
+    /// The records that no validator wants.
+    fn unwanted(&self) -> RecordSet {
+        let deleted = self.validators.values().filter(|copy| !copy.is_new).map(|copy| copy.deleted.clone());
+        deleted_by_all(deleted).union(&self.withdrawn)
     }
 
     /// The records that have no copy on purpose.
     fn excused(&self) -> RecordSet {
-        self.deleted().union(&self.given_up).without(&self.stored())
+        self.unwanted().union(&self.given_up).without(&self.stored())
     }
 }
 
 impl ValidatorCopy {
-    fn of(state: &State, node: NodeId, report: &StorageReport, now_ms: u64) -> Self {
+    fn of(state: &State, node: NodeId, report: &StorageReport, withdrawn: &RecordSet, now_ms: u64) -> Self {
         let genesis = state.meta.cluster.genesis;
         let is_connected = report.is_connected;
-        let Some(Holdings { stored, deleted, as_of }) = report.holdings.clone() else {
+        let Some(mut holdings) = report.holdings.clone() else {
             // An earlier release tells only whether it has caught up with the current incarnation.
             let last = if report.stored_to >= report.connected_at { state.meta.records.sequence } else { 0 };
             return Self {
-                stored: RecordSet::of(genesis, 1..=last),
+                stored: RecordSet::of(genesis, 1..=last).without(withdrawn),
                 is_unknown: true,
                 is_connected,
                 ..Self::default()
             };
         };
 
-        let mut copy = Self { stored, deleted, is_connected, ..Self::default() };
-        let covered = as_of.max(report.connected_at);
+        let mut in_flight = RecordSet::default();
+        let covered = holdings.as_of.max(report.connected_at);
         let recent = state.record_index.seals.iter().rev().take_while(|(at, _)| **at > covered).take(RECENT_SEALS);
         for batch in recent.filter_map(|(_, number)| state.batches.get(number)) {
             // A validator stores a batch before it signs.
             if batch.sealed.iter().flat_map(|seal| &seal.signatures).any(|(signer, _)| *signer == node) {
-                copy.stored.insert(genesis, batch.sequences());
+                holdings.stored.insert(genesis, batch.sequences());
             } else if is_connected && now_ms < batch.ordered_ms.saturating_add(IN_FLIGHT_MS) {
-                copy.in_flight.insert(genesis, batch.sequences());
+                in_flight.insert(genesis, batch.sequences());
             }
         }
-        copy
+
+        // The last report of an absent validator may be older than a withdrawal.
+        if !is_connected {
+            holdings.withdrawn = None;
+        }
+        let stored = holdings.copies(withdrawn);
+        Self { stored, deleted: holdings.deleted, in_flight, is_connected, ..Self::default() }
     }
 }

@@ -21,6 +21,8 @@
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
 //! A batch that gets no quorum can have further [`attempts`], as after a [`disagreement`]. Signers also sign their [`times`].
 //!
+//! An ended set counts only for its [`tenure`], and an admin can withdraw it: see [`set_limits`].
+//!
 //! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores. [`retention`] says
 //! which records a node keeps, and [`absence`] why a record was not found.
 //!
@@ -49,6 +51,8 @@ pub mod retention;
 pub mod review;
 pub mod seal;
 pub mod sealed_batch;
+pub mod set_limits;
+pub mod tenure;
 pub mod times;
 pub mod tree;
 pub mod usage;

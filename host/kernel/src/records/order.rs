@@ -523,6 +523,8 @@ impl State {
 
         self.record_index = RecordIndex::default();
         self.meta.records = Counters::default();
+        self.meta.tenure = None;
+        self.meta.keys_changed_at = None;
         if self.validators != Validators::default() {
             self.validators = Validators::default();
             fx.writes.push(RowWrite::Validators(Box::default()));

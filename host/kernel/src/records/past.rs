@@ -5,7 +5,7 @@
 //! from their own files or from the keys of an import, so the leader adds that later.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -13,10 +13,13 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::record_set::RecordSet;
+use super::set_limits::{SetLimits, lacks_keys};
 use super::validators::Validators;
-use crate::base::limits::{RECORD_RANGES, VALIDATOR_KEYS, VALIDATOR_SETS};
+use crate::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS, VALIDATOR_SETS};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, ClusterEvent, Effects, Feature, Genesis, NodeId, Rejection, Reply, RowWrite, State};
+use crate::{
+    ChangeSubject, ClusterEvent, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, RowWrite, State,
+};
 
 /// The sets of validators of an earlier incarnation of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -27,6 +30,53 @@ pub struct EarlierSets {
     /// The keys of each set, by version, the newest last.
     #[n(1)]
     pub sets: Vec<(u64, Vec<NodeId>)>,
+    /// `None` if there are none, as always in a state before [`Feature::Tenures`].
+    #[n(2)]
+    pub limits: Option<SetLimits>,
+}
+
+impl EarlierSets {
+    /// Sets without limits.
+    pub const fn new(genesis: Genesis, sets: Vec<(u64, Vec<NodeId>)>) -> Self {
+        Self { genesis, sets, limits: None }
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.sets.is_empty() && self.limits.is_none()
+    }
+
+    /// Drops what `known` has already, and limits that fit no set.
+    fn retain_new(&mut self, known: &Self) {
+        let no_limits = SetLimits::default();
+        let known_limits = known.limits.as_ref().unwrap_or(&no_limits);
+        let known_keys: BTreeMap<u64, &[NodeId]> =
+            known.sets.iter().map(|(version, keys)| (*version, &**keys)).collect();
+        self.sets.retain(|(version, keys)| match known_keys.get(version) {
+            Some(known) => !keys.is_empty() && lacks_keys(*version, known, known_limits),
+            None => true,
+        });
+
+        let Some(limits) = &mut self.limits else { return };
+        let versions: BTreeSet<u64> = known.sets.iter().chain(&self.sets).map(|(version, _)| *version).collect();
+        limits.retain_new(known_limits);
+        limits.withdrawals.retain(|version, _| versions.contains(version));
+        // Only a later set proves that one has ended.
+        limits.tenures.retain(|version, _| versions.contains(version) && Some(version) != versions.last());
+        self.limits.take_if(|limits| *limits == no_limits);
+    }
+
+    /// Adds the result of [`Self::retain_new`].
+    fn extend(&mut self, mut new: Self) {
+        // The sort is stable, so new keys replace a set that lacked its own.
+        new.sets.append(&mut self.sets);
+        self.sets = new.sets;
+        self.sets.sort_by_key(|(version, _)| *version);
+        self.sets.dedup_by_key(|(version, _)| *version);
+
+        if let Some(limits) = new.limits {
+            self.limits.get_or_insert_default().extend(limits);
+        }
+    }
 }
 
 /// Stored from [`Feature::KeptRecords`] on.
@@ -38,12 +88,13 @@ pub struct PastRecords {
     /// The records that earlier incarnations have sealed.
     #[n(1)]
     pub sealed: RecordSet,
-    /// The records that need no copy: validators have deleted them by their limits, or an admin has accepted their loss.
+    /// The records that need no copy: validators have deleted them by their limits, or an admin has accepted their loss
+    /// or withdrawn their set.
     #[n(2)]
     pub given_up: RecordSet,
 }
 
-/// Facts to add: [`Command::AddRecordFacts`](crate::Command::AddRecordFacts). They never replace a known set.
+/// Facts to add: [`Command::AddRecordFacts`](crate::Command::AddRecordFacts). They never replace a known set or tenure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RecordFacts {
     #[n(0)]
@@ -52,12 +103,23 @@ pub struct RecordFacts {
     pub past: PastRecords,
 }
 
+impl RecordFacts {
+    /// Drops what a super of this level would not decode.
+    #[must_use]
+    pub fn for_level(mut self, level: FeatureLevel) -> Self {
+        if !level.has(Feature::Tenures) {
+            self.sets.iter_mut().for_each(|incarnation| incarnation.limits = None);
+        }
+        self
+    }
+}
+
 impl Validators {
     /// The earlier sets that a restore before [`Feature::KeptRecords`] stores: these sets, which belong to the incarnation
     /// with this genesis, and those of the incarnations before it. At most [`VALIDATOR_SETS`], the newest ones.
     pub(crate) fn newest_earlier_sets(&self, genesis: Genesis) -> Option<Vec<EarlierSets>> {
         let mut earlier = self.earlier.clone().unwrap_or_default();
-        earlier.push(EarlierSets { genesis, sets: self.sets.clone() });
+        earlier.push(EarlierSets::new(genesis, self.sets.clone()));
 
         let mut left = VALIDATOR_SETS;
         for incarnation in earlier.iter_mut().rev() {
@@ -72,28 +134,28 @@ impl Validators {
 
     /// Refuses further sets with `more` keys beyond [`VALIDATOR_KEYS`].
     pub(super) fn check_keys(&self, more: usize) -> Result<(), Rejection> {
-        let earlier = self.earlier.iter().flatten().flat_map(|incarnation| &incarnation.sets);
-        if count_keys(self.sets.iter().chain(earlier)) + more > VALIDATOR_KEYS {
+        let earlier: usize = self.earlier.iter().flatten().map(|it| count_keys(&it.sets, it.limits.as_ref())).sum();
+        if count_keys(&self.sets, self.limits.as_ref()) + earlier + more > VALIDATOR_KEYS {
             return Err(Rejection::Full { what: format!("all sets of validators: at most {VALIDATOR_KEYS} keys") });
         }
         Ok(())
     }
 
-    fn earlier_of(&self, genesis: Genesis) -> Option<&EarlierSets> {
+    pub(super) fn earlier_of(&self, genesis: Genesis) -> Option<&EarlierSets> {
         self.earlier.iter().flatten().find(|incarnation| incarnation.genesis == genesis)
     }
 
     pub(crate) fn add_facts(&mut self, facts: RecordFacts) {
-        for EarlierSets { genesis, sets } in facts.sets.into_iter().filter(|new| !new.sets.is_empty()) {
+        for mut new in facts.sets {
+            new.retain_new(self.earlier_of(new.genesis).unwrap_or(&EarlierSets::new(new.genesis, Vec::new())));
+            if new.is_empty() {
+                continue;
+            }
+
             let earlier = self.earlier.get_or_insert_default();
-            match earlier.iter_mut().find(|known| known.genesis == genesis) {
-                Some(known) => {
-                    // The sort is stable, so a known set stays.
-                    known.sets.extend(sets);
-                    known.sets.sort_by_key(|(version, _)| *version);
-                    known.sets.dedup_by_key(|(version, _)| *version);
-                }
-                None => earlier.push(EarlierSets { genesis, sets }),
+            match earlier.iter_mut().find(|known| known.genesis == new.genesis) {
+                Some(known) => known.extend(new),
+                None => earlier.push(new),
             }
         }
 
@@ -105,9 +167,10 @@ impl Validators {
     }
 }
 
-/// A set without keys counts as one, because it takes space too.
-fn count_keys<'a>(sets: impl Iterator<Item = &'a (u64, Vec<NodeId>)>) -> usize {
-    sets.map(|(_, keys)| keys.len().max(1)).sum()
+/// The space of sets in a directory, in keys. A set without keys counts as one, because it takes space too.
+fn count_keys(sets: &[(u64, Vec<NodeId>)], limits: Option<&SetLimits>) -> usize {
+    let keys: usize = sets.iter().map(|(_, keys)| keys.len().max(1)).sum();
+    keys + TENURE_KEYS * limits.map_or(0, |limits| limits.published_tenures().len())
 }
 
 impl State {
@@ -127,7 +190,10 @@ impl State {
     /// What a cluster that is restored from this state must remember.
     pub(crate) fn record_facts(&self) -> RecordFacts {
         let mut sets = self.validators.earlier.clone().unwrap_or_default();
-        sets.push(EarlierSets { genesis: self.meta.cluster.genesis, sets: self.validators.sets.clone() });
+        let limits =
+            if self.has(Feature::Tenures) { self.validators.limits.clone() } else { Some(self.unknown_limits()) };
+        sets.push(EarlierSets { genesis: self.meta.cluster.genesis, sets: self.validators.sets.clone(), limits });
+
         let mut past = self.validators.past.clone().unwrap_or_default();
         past.supers.extend(self.meta.seats.iter().map(|row| row.holder.node));
         past.sealed = self.sealed_records();
@@ -142,15 +208,14 @@ impl State {
 
     /// The part of the facts that this state lacks; `None` if it has them all. Facts about the sets and seals of the
     /// current incarnation are left out, because its log has those.
-    pub fn new_record_facts(&self, mut facts: RecordFacts) -> Option<RecordFacts> {
+    pub fn new_record_facts(&self, facts: RecordFacts) -> Option<RecordFacts> {
+        let mut facts = facts.for_level(self.meta.level);
         let current = self.meta.cluster.genesis;
         let validators = &self.validators;
         for new in &mut facts.sets {
-            let known = validators.earlier_of(new.genesis).map_or(&[][..], |known| &known.sets);
-            let versions: BTreeSet<u64> = known.iter().map(|(version, _)| *version).collect();
-            new.sets.retain(|(version, _)| !versions.contains(version));
+            new.retain_new(validators.earlier_of(new.genesis).unwrap_or(&EarlierSets::new(new.genesis, Vec::new())));
         }
-        facts.sets.retain(|new| new.genesis != current && !new.sets.is_empty());
+        facts.sets.retain(|new| new.genesis != current && !new.is_empty());
 
         let known = validators.past.clone().unwrap_or_default();
         let PastRecords { supers, sealed, given_up } = facts.past;
@@ -167,7 +232,7 @@ impl State {
         self.require(Feature::KeptRecords)?;
         let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
 
-        let keys = count_keys(facts.sets.iter().flat_map(|incarnation| &incarnation.sets));
+        let keys = facts.sets.iter().map(|it| count_keys(&it.sets, it.limits.as_ref())).sum();
         if keys > 0 {
             self.validators.check_keys(keys)?;
         }
@@ -178,9 +243,12 @@ impl State {
         }
 
         // Validators with limits give up records all the time, which is no change of their set.
-        let only_gives_up = facts.sets.is_empty() && facts.past.supers.is_empty() && facts.past.sealed.is_empty();
+        let only_gives_up = facts.past.supers.is_empty() && facts.past.sealed.is_empty();
+        let changes_sets = !facts.sets.is_empty();
         self.validators.add_facts(facts);
-        if only_gives_up {
+        if changes_sets {
+            self.publish_keys(fx);
+        } else if only_gives_up {
             fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         } else {
             self.store_validators(fx);

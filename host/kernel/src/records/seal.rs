@@ -26,6 +26,7 @@ use super::certificate::{Attestation, Certificate, Verdict, leaves};
 use super::order::Batch;
 use super::review::{POLICY_FAULT, POLICY_FAULT_REASON, verdicts};
 use super::sealed_batch::Proofs;
+use super::tenure::ProofScope;
 use super::times::SignedTimes;
 use super::tree;
 use crate::policies::decide::Slot;
@@ -176,6 +177,7 @@ impl State {
         let text = |code: u16| described.get(usize::from(code) - 1).map_or(POLICY_FAULT_REASON, |text| text.as_str());
         let reasons = used.into_iter().map(|code| (code, text(code).to_string())).collect();
 
+        self.extend_tenure(&ProofScope::of_batch(&certificate));
         let sealed = StoredSeal {
             log_index: fx.index,
             previous: self.meta.records.sealed_at,

@@ -8,6 +8,7 @@ mod lost_batches;
 mod order;
 mod past;
 mod seal;
+mod tenures;
 mod times;
 mod validators;
 

@@ -11,13 +11,14 @@ use minicbor::{Decode, Encode};
 
 use super::certificate::Attestation;
 use super::past::{EarlierSets, PastRecords};
+use super::set_limits::SetLimits;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
 use crate::operator::operate::Decision;
 use crate::policies::decide::Slot;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, FeatureLevel, NodeId, PolicyEventKind,
-    Rejection, Reply, RowWrite, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind, Rejection, Reply,
+    RowWrite, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -65,6 +66,9 @@ pub struct Validators {
     pub earlier: Option<Vec<EarlierSets>>,
     #[n(5)]
     pub past: Option<PastRecords>,
+    /// The tenures and withdrawals of `sets`.
+    #[n(6)]
+    pub limits: Option<SetLimits>,
 }
 
 impl Validators {
@@ -76,16 +80,6 @@ impl Validators {
     pub fn of_version(&self, version: u64) -> Option<BTreeSet<NodeId>> {
         let set = self.sets.iter().rev().find(|(number, _)| *number == version);
         set.map(|(_, keys)| keys.iter().copied().collect())
-    }
-
-    /// Starts a new version of the set.
-    fn start_version(&mut self, level: FeatureLevel) {
-        self.version += 1;
-        self.sets.push((self.version, self.set.iter().map(|validator| validator.node).collect()));
-        if !level.has(Feature::KeptRecords) {
-            let over = self.sets.len().saturating_sub(VALIDATOR_SETS);
-            self.sets.drain(..over);
-        }
     }
 
     /// The validator with this key.
@@ -202,6 +196,19 @@ impl State {
         wanted.clamp(least_quorum(n).min(n), n)
     }
 
+    /// Ends the present version of the set, and starts one with the validators as they are now.
+    fn start_set_version(&mut self) {
+        self.end_tenure();
+
+        let validators = &mut self.validators;
+        validators.version += 1;
+        validators.sets.push((validators.version, validators.set.iter().map(|validator| validator.node).collect()));
+        if !self.meta.level.has(Feature::KeptRecords) {
+            let over = validators.sets.len().saturating_sub(VALIDATOR_SETS);
+            validators.sets.drain(..over);
+        }
+    }
+
     pub(crate) fn add_validator(
         &mut self,
         validator: &Validator,
@@ -244,7 +251,7 @@ impl State {
         set.set.sort_unstable_by_key(|validator| validator.node);
         set.former.retain(|old| *old != validator.node);
         if is_new {
-            set.start_version(self.meta.level);
+            self.start_set_version();
         }
 
         self.store_validators(fx);
@@ -263,7 +270,7 @@ impl State {
         self.validators.check_keys(set.len())?;
 
         self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
-        self.validators.start_version(self.meta.level);
+        self.start_set_version();
         self.store_validators(fx);
         for validator in set {
             decision.log_change(ChangeSubject::Validator(validator.node), String::new(), validator.address.clone(), fx);
@@ -306,12 +313,12 @@ impl State {
         let set = &mut self.validators;
         let has_connected = set.get(&node).is_some_and(|validator| validator.has_connected);
         set.set.retain(|validator| validator.node != node);
-        set.start_version(self.meta.level);
         if has_connected {
             set.former.push(node);
             let over = set.former.len().saturating_sub(FORMER_VALIDATORS);
             set.former.drain(..over);
         }
+        self.start_set_version();
 
         // The validator's acknowledgements of policies are dropped as well.
         for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.slot == Slot::Signing) {

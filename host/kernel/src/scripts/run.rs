@@ -25,6 +25,7 @@
 //! - Supers: `unready POLICY REASON` (the super reports that it cannot run the policy).
 //! - Validators: `validators N` adds and removes one N times, and prints the versions of the set that are known.
 //!   `import-set earlier|current VERSION A..` imports a set of that incarnation, and prints the earlier sets.
+//!   `withdraw-set VERSION` withdraws a set of the current one.
 //! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +36,7 @@ use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
 use crate::policies::decide::{FaultKind, Slot};
 use crate::records::past::EarlierSets;
+use crate::records::set_limits::SetId;
 use crate::records::validators::Validator;
 use crate::round::cause;
 use crate::testing::{self, NativePolicy};
@@ -114,13 +116,19 @@ impl ScriptRunner {
         Ok(vec![format!("the sets {oldest} to {} are known", validators.version)])
     }
 
+    fn withdraw_set(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
+        let set = SetId { genesis: self.world.state.meta.cluster.genesis, version: words.number(0)? };
+        let outcome = self.world.operate("", Operation::WithdrawSets(vec![set]));
+        Ok(self.print(&outcome, false))
+    }
+
     fn import_set(&mut self, words: &Words<'_>) -> Result<Vec<String>, String> {
         let mut genesis = self.world.state.meta.cluster.genesis;
         if words.plain(0)? == "earlier" {
             genesis.0[0] ^= 1;
         }
         let sets = vec![(words.number(1)?, words.plain.iter().skip(2).map(|name| node(name)).collect())];
-        let outcome = self.world.operate("", Operation::ImportSets(vec![EarlierSets { genesis, sets }]));
+        let outcome = self.world.operate("", Operation::ImportSets(vec![EarlierSets::new(genesis, sets)]));
 
         let mut lines = self.print(&outcome, false);
         for (version, keys) in self.world.state.validators.earlier.iter().flatten().flat_map(|earlier| &earlier.sets) {
@@ -165,6 +173,7 @@ impl ScriptRunner {
             }
             "validators" => self.change_validators(words.number(0)?),
             "import-set" => self.import_set(&words),
+            "withdraw-set" => self.withdraw_set(&words),
             "round" => self.rounds(1, &words, false),
             "rounds" => self.rounds(words.number(0)?, &words, true),
             "services" => {

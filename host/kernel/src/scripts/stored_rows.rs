@@ -166,12 +166,12 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                     use crate::ChangeSubject::{
                         BanSeveral, BatchesRetried, FirstOwner, ImportedSets, LabelTable, Labels, List, Maintenance,
                         MaintenanceOfSeveral, MissingRounds, Page, PayPause, PayoutReturn, RecordLoss, RequestApproved,
-                        RequestOpened, RestoreConfirmed, SuperGivenUp,
+                        RequestOpened, RestoreConfirmed, SetWithdrawal, SuperGivenUp,
                     };
                     matches!(subject, List(_) | FirstOwner(_) | Labels(_) | Page(_) | BatchesRetried(_) | RecordLoss)
                         || matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
                         || matches!(subject, LabelTable { .. } | PayPause | ImportedSets | BanSeveral { .. })
-                        || matches!(subject, MissingRounds(_) | SuperGivenUp(_))
+                        || matches!(subject, MissingRounds(_) | SuperGivenUp(_) | SetWithdrawal { .. })
                         || matches!(subject, Maintenance(..) | MaintenanceOfSeveral(..))
                 };
                 let subject = row.typed_subject.as_ref().unwrap();

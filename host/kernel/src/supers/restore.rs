@@ -183,7 +183,7 @@ impl State {
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
         self.forget_records(fx);
         if restore.level.has(Feature::KeptRecords) {
-            self.validators.add_facts(record_facts);
+            self.validators.add_facts(record_facts.for_level(self.meta.level));
         } else {
             self.validators.earlier = earlier_sets;
         }
@@ -450,7 +450,7 @@ mod tests {
         world.check_consistency();
         let validators = &world.state.validators;
         assert_eq!((validators.version, validators.set.len()), (0, 0), "validators must be added again");
-        assert_eq!(validators.earlier, Some(vec![EarlierSets { genesis: first, sets }]));
+        assert_eq!(validators.earlier, Some(vec![EarlierSets::new(first, sets)]));
     }
 
     #[test]

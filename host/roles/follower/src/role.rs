@@ -130,6 +130,8 @@ pub struct FollowerView {
     pub outdated_round: Option<RoundId>,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
+    /// See [`Welcome::keys_changed_at`](kernel::members::welcome::Welcome::keys_changed_at).
+    pub keys_changed_at: kernel::LogIndex,
     /// Whether the cluster has ever had validators, also before a restore, as of the last welcome.
     pub may_have_records: bool,
     /// The time over which followers spread new connections to a super, as of the last welcome, ms.

@@ -1,6 +1,7 @@
 //! The records in a super's state. A super knows a record until it expires, and its body until it is sealed.
 
 pub mod local_validators;
+pub mod sets;
 pub mod summary;
 pub mod validators;
 
@@ -45,6 +46,10 @@ impl RecordReader for SuperApi {
     fn get(&self, digest: Digest) -> Answer<'_, RecordView> {
         let group = self.part.group.clone();
         Box::pin(async move {
+            if group.read(|state| state.batch_of(&digest).is_some_and(|(batch, _)| state.is_withdrawn(batch))) {
+                return Err(Problem::of(Code::RecordDeleted));
+            }
+
             let found = blocking(move || {
                 let (snapshot, at) = group.read(|state| {
                     let (batch, at) = state.batch_of(&digest)?;
@@ -151,6 +156,12 @@ fn has_whole_span(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter)
     matches!(seek, Seek::After(after) if after >= forgotten.max(1))
 }
 
+/// The number of sealed records, without those in the state's withdrawn batches.
+fn count_exportable(state: &kernel::State) -> u64 {
+    let withdrawn = state.batches.values().filter(|batch| state.is_withdrawn(batch));
+    state.sealed_records().len().saturating_sub(withdrawn.map(|batch| u64::from(batch.count)).sum())
+}
+
 /// Reads the state for a stream of records.
 struct StateSource {
     group: Group,
@@ -195,7 +206,7 @@ impl Source for StateSource {
     }
 
     fn begin_export(&mut self) -> Answer<'_, ()> {
-        let (end, unread) = self.group.read(|state| (state.meta.records.sealed_at, state.sealed_records().len()));
+        let (end, unread) = self.group.read(|state| (state.meta.records.sealed_at, count_exportable(state)));
         self.export = Some(Export { end, read_to: LogIndex(0), has_gap: false, unread });
         Box::pin(async { Ok(()) })
     }
@@ -342,7 +353,7 @@ fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
 
         let mut batches = Vec::new();
         let mut count = 0;
-        for batch in in_reading_order {
+        for batch in in_reading_order.filter(|batch| !state.is_withdrawn(batch)) {
             let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, &filter)).count();
             if wanted > 0 {
                 batches.push(BatchSnapshot::of(state, batch));
@@ -410,7 +421,9 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
             let Some(batch) = state.batches.get(number) else { continue };
             let previous = batch.sealed.as_ref().map_or(LogIndex(0), |sealed| sealed.previous);
             has_gap |= is_expired(batch) || is_gap(after, previous);
-            batches.push((*at, BatchSnapshot::of(state, batch)));
+            if !state.is_withdrawn(batch) {
+                batches.push((*at, BatchSnapshot::of(state, batch)));
+            }
         }
         (batches, has_gap, last)
     });

@@ -4,16 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::directory::{self, Directory};
+use api::directory::{self, Directory, SetError, Signers};
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
 use api::saved_keys::SavedKeys;
 use api::view::{Changed, ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_json};
 use axum::Json;
 use axum::extract::{Request, State};
+use kernel::LogIndex;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
-use kernel::{LogIndex, NodeId};
+use kernel::records::tenure::ProofScope;
 use rest::capacity::blocking;
 use rest::input::body;
 use rest::parameters::envelope_body;
@@ -41,7 +42,7 @@ pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> 
     let batches = read_import(&body).map_err(|error| Problem::new(Code::BadPayload, error.to_string()))?;
     let sync = storing_sync(&app)?;
 
-    let knows_all = |directory: &Directory| batches.iter().all(|batch| signers_of(batch, directory).is_ok());
+    let knows_all = |directory: &Directory| batches.iter().all(|batch| can_decide(batch, directory));
     let directory = directory_after(&app, &sync, knows_all).await?;
     let result = blocking(move || store_proven(&sync, &directory, batches)).await?.map_err(store_failed)?;
 
@@ -68,8 +69,8 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
     let keys = SavedKeys::open(&envelope, &before)?;
 
     sync.imported_keys().send_replace(Some(keys.envelope.clone()));
-    let after = directory_after(&app, &sync, |directory| keys.sets_missing_in(directory) == 0).await?;
-    if keys.sets_missing_in(&after) > 0 {
+    let after = directory_after(&app, &sync, |directory| keys.directory.sets_missing_in(directory) == 0).await?;
+    if keys.directory.sets_missing_in(&after) > 0 {
         let detail =
             format!("the supers have not accepted the keys, which the super {} has signed", keys.signer.short());
         return Err(Problem::new(Code::NotImported, detail).hint(
@@ -77,7 +78,7 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
              first run `pingward record import --keys FILE` on a super",
         ));
     }
-    Ok(Json(Changed::new(keys.sets_missing_in(&before) as u64)))
+    Ok(Json(Changed::new(keys.directory.sets_missing_in(&before) as u64)))
 }
 
 fn storing_sync(app: &RecordsApp) -> Result<RecordSync, Problem> {
@@ -101,10 +102,15 @@ async fn directory_after(
     })
 }
 
-/// The set that must have signed a batch, and its smallest quorum. A newer directory may end each of these refusals.
-fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<(BTreeSet<NodeId>, usize), ImportRefusal> {
-    let signed = &batch.certificate.attestation;
-    let cluster = signed.cluster.to_string();
+/// Whether the directory is new enough to accept or refuse a batch.
+fn can_decide(batch: &SealedBatch, directory: &Directory) -> bool {
+    use ImportRefusal::{OtherCluster, UnknownPlace, UnknownSet};
+    !matches!(signers_of(batch, directory), Err(OtherCluster | UnknownPlace | UnknownSet))
+}
+
+/// The keys that must have signed a batch.
+fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<Signers, ImportRefusal> {
+    let cluster = batch.certificate.attestation.cluster.to_string();
     if !directory.has_incarnation(&cluster) {
         return Err(ImportRefusal::OtherCluster);
     }
@@ -113,12 +119,16 @@ fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<(BTreeSet<No
     if cluster == directory.cluster && batch.log_index.0 > directory.version {
         return Err(ImportRefusal::UnknownPlace);
     }
-    directory.set_in(&cluster, signed.set_version).ok_or(ImportRefusal::UnknownSet)
+    directory.signers_of(&ProofScope::of_batch(&batch.certificate)).map_err(|error| match error {
+        SetError::Unknown(_) => ImportRefusal::UnknownSet,
+        SetError::Withdrawn(_) => ImportRefusal::WithdrawnSet,
+        SetError::OutsideTenure(..) => ImportRefusal::OutsideTenure,
+    })
 }
 
 fn prove(batch: &SealedBatch, directory: &Directory) -> Result<(), ImportRefusal> {
-    let (set, quorum) = signers_of(batch, directory)?;
-    batch.check(&set, quorum).map_err(|_| ImportRefusal::BadCertificate)
+    let Signers { keys, quorum } = signers_of(batch, directory)?;
+    batch.check(&keys, quorum).map_err(|_| ImportRefusal::BadCertificate)
 }
 
 /// Stores each batch that the directory proves.

@@ -65,11 +65,10 @@ impl RecordReader for RecordsPart {
             };
 
             // The record may have arrived while the validators were asked.
-            let again =
-                blocking(move || match sync.with_unsearched(|| sync.stores().find(&digest)).map_err(store_failed)? {
-                    (Some(found), _) => Ok(RecordView::of(&found)),
-                    (None, own) => Err(not_found(&sync, &own, &answers)),
-                });
+            let again = blocking(move || match sync.with_unsearched(|| sync.find(digest)).map_err(store_failed)? {
+                (Some(found), _) => Ok(RecordView::of(&found)),
+                (None, own) => Err(not_found(&sync, &own, &answers)),
+            });
             again.await?.map_err(|problem| self.accepted.explain(problem, |accepted| *accepted == digest))
         })
     }
@@ -146,8 +145,8 @@ fn unreachable(detail: &str) -> Problem {
 
 /// Finds a record in this node's stores.
 pub(crate) async fn find_stored(part: &RecordsPart, digest: Digest) -> Result<Option<RecordWithProof>, Problem> {
-    let Some(stores) = part.stores() else { return Ok(None) };
-    blocking(move || stores.find(&digest)).await?.map_err(store_failed)
+    let Some(sync) = part.sync.borrow().clone() else { return Ok(None) };
+    blocking(move || sync.find(digest)).await?.map_err(store_failed)
 }
 
 /// A request for a list, which may span several incarnations.

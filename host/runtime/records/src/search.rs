@@ -31,7 +31,7 @@ impl RecordSync {
     /// Searches this node's store. The page ends once its records and proofs have about `max_bytes`. It reads the disk.
     pub fn search_store(&self, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
         let (mut page, mut unsearched) = self.with_unsearched(|| match self.stores().get(query.genesis) {
-            Some(store) => read_page(&store, query, max_bytes),
+            Some(store) => read_page(self, &store, query, max_bytes),
             None => Ok(SearchPage { is_complete: true, ..SearchPage::default() }),
         })?;
 
@@ -64,7 +64,12 @@ impl RecordSync {
 }
 
 /// The page is complete if all stored records are indexed.
-fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
+fn read_page(
+    sync: &RecordSync,
+    store: &Records,
+    query: &RecordQuery,
+    max_bytes: usize,
+) -> Result<SearchPage, StoreError> {
     let mut is_indexed = query.filter.author.is_none() && query.filter.body.is_none();
     let start = Instant::now();
     while !is_indexed && start.elapsed() < INDEX_WAIT {
@@ -76,6 +81,9 @@ fn read_page(store: &Records, query: &RecordQuery, max_bytes: usize) -> Result<S
     let mut proofs = None::<(LogIndex, Proofs)>;
     let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
     store.search(&query.filter, seek, &mut |batch, position| {
+        if sync.is_withdrawn(&batch.certificate.attestation) {
+            return ControlFlow::Continue(());
+        }
         if page.records.len() >= query.limit || bytes > max_bytes {
             page.has_more = true;
             return ControlFlow::Break(());

@@ -192,14 +192,14 @@ fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, S
     for (index, genesis) in incarnations.iter().enumerate().skip(named.unwrap_or(0)) {
         let from = if Some(index) == named { after } else { RecordPosition::OLDEST }.within(*genesis);
         let Some(store) = sync.stores().get(*genesis) else { continue };
-        if let Some(page) = page_of_store(&store, from)? {
+        if let Some(page) = page_of_store(sync, &store, from)? {
             return Ok(Some(Page { has_gap: page.has_gap || named.is_none(), ..page }));
         }
     }
     Ok(None)
 }
 
-fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>, StoreError> {
+fn page_of_store(sync: &RecordSync, store: &Records, after: RecordPosition) -> Result<Option<Page>, StoreError> {
     let position_of = |sealed_at, index| RecordPosition { sealed_at, index, ..after };
     // A client that reconnects may have received only a part of the batch at `after`.
     let begun = if after.index < u32::MAX { store.sealed_at(after.sealed_at)? } else { None };
@@ -211,7 +211,7 @@ fn page_of_store(store: &Records, after: RecordPosition) -> Result<Option<Page>,
     let Some(last) = batches.last().map(|batch| position_of(batch.log_index, u32::MAX)) else { return Ok(None) };
 
     let mut records = Vec::new();
-    for batch in &batches {
+    for batch in batches.iter().filter(|batch| !sync.is_withdrawn(&batch.certificate.attestation)) {
         let proofs = batch.proofs();
         for index in 0..batch.certificate.attestation.count {
             let position = position_of(batch.log_index, index);

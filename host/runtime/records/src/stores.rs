@@ -152,9 +152,10 @@ impl RecordStores {
     pub fn holdings(&self) -> Result<Holdings, StoreError> {
         let mut all = self.current.holdings()?;
         for records in self.all().iter().rev().skip(1) {
-            let Holdings { stored, deleted, as_of: _ } = records.holdings()?;
+            let Holdings { stored, deleted, as_of: _, withdrawn } = records.holdings()?;
             all.stored = stored.union(&all.stored);
             all.deleted = deleted.union(&all.deleted);
+            all.withdrawn = withdrawn.zip(all.withdrawn).map(|(own, others)| own.union(&others));
         }
         Ok(all)
     }

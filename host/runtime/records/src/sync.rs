@@ -27,22 +27,23 @@ mod repair;
 mod stream;
 mod turn_delay;
 mod unstored;
+mod withdrawn;
 
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::directory::{Directory, ValidatorSet};
+use api::directory::{Directory, SetError, Signers, ValidatorSet};
 use api::view::RecordRange;
 pub use ask::AskError;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
-use kernel::records::certificate::{Attestation, ProofError};
+use kernel::records::certificate::{Certificate, ProofError};
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
-use kernel::{ClusterId, Genesis, NodeId};
+use kernel::records::tenure::ProofScope;
+use kernel::{ClusterId, Genesis};
 use net::dial::Dialer;
 use net::pace::Window;
 use parking_lot::Mutex;
@@ -94,6 +95,8 @@ pub struct RecordSync {
 struct SyncState {
     /// What any validator stored, and what all of them had deleted, when they were last asked.
     offered: Holdings,
+    /// The records that some validator then kept for a withdrawn set, and that none offered.
+    withdrawn: RecordSet,
     /// The offered records that the directory listed as given up at that time.
     returned: RecordSet,
     /// Whether new batches arrive as they are sealed.
@@ -119,6 +122,8 @@ pub enum AcceptError {
     OtherCluster(ClusterId),
     #[error("this node does not know version {version} of the validator set of {cluster}")]
     UnknownSet { cluster: ClusterId, version: u64 },
+    #[error("batch {batch}: {source}")]
+    Set { batch: u64, source: SetError },
     #[error("batch {batch}: {source}")]
     Proof { batch: u64, source: ProofError },
     #[error("batch {batch}: it contradicts itself or the batches stored here")]
@@ -196,7 +201,7 @@ impl RecordSync {
 
     /// The sealed records that a node with these holdings lacks on purpose: they are beyond its limits, or given up.
     pub fn deleted(&self, own: &Holdings) -> RecordSet {
-        self.given_up().union(&own.deleted).without(&own.stored)
+        self.given_up().union(&own.deleted).union(&self.withdrawn(own)).without(&own.stored)
     }
 
     /// All records that the supers or the validators have reported as sealed.
@@ -211,7 +216,7 @@ impl RecordSync {
         let mut state = self.state.lock();
         // Once the supers list a deletion, only their list counts, because an import can bring the records back.
         state.offered.deleted = std::mem::take(&mut state.offered.deleted).without(&listed);
-        listed.union(&state.offered.deleted).without(&state.returned)
+        listed.union(&state.offered.deleted).union(&state.withdrawn).without(&state.returned)
     }
 
     fn listed(&self, ranges: fn(&ValidatorSet) -> &Vec<RecordRange>) -> RecordSet {
@@ -245,7 +250,15 @@ impl RecordSync {
                     self.follow().await;
                 }
             };
-            let copying = async { tokio::join!(following, self.repair(), self.pass_gaps(), self.retry_unstored()) };
+            let copying = async {
+                tokio::join!(
+                    following,
+                    self.repair(),
+                    self.pass_gaps(),
+                    self.retry_unstored(),
+                    self.track_withdrawals()
+                )
+            };
             stop.run_until_cancelled(Box::pin(copying)).await;
         })
     }
@@ -277,15 +290,20 @@ impl RecordSync {
         timeout(DIRECTORY_TIMEOUT, finding).await.ok()?
     }
 
-    /// The keys of the set that an attestation names, and its smallest possible quorum.
-    async fn signers_of(&self, signed: &Attestation) -> Result<(BTreeSet<NodeId>, usize), AcceptError> {
-        let cluster = signed.cluster.clone();
-        let version = signed.set_version;
-        let name = cluster.to_string();
-        if let Some(set) = self.look_up(|directory| directory.set_in(&name, version)).await {
-            return Ok(set);
+    /// The keys that must have signed a certificate. Only an unknown set is worth a wait for a newer directory.
+    async fn signers_of(&self, certificate: &Certificate) -> Result<Signers, AcceptError> {
+        let proof = ProofScope::of_batch(certificate);
+        let found = self.look_up(|directory| match directory.signers_of(&proof) {
+            Err(SetError::Unknown(_)) => None,
+            decided => Some(decided),
+        });
+        if let Some(decided) = found.await {
+            return decided.map_err(|source| AcceptError::Set { batch: certificate.attestation.batch, source });
         }
 
+        let cluster = proof.cluster.clone();
+        let version = proof.set_version;
+        let name = cluster.to_string();
         let is_listed = self.directory.borrow().as_ref().is_some_and(|directory| directory.has_incarnation(&name));
         if is_listed || self.incarnations().contains(&cluster.genesis) {
             return Err(AcceptError::UnknownSet { cluster, version });
@@ -294,20 +312,22 @@ impl RecordSync {
     }
 
     /// Checks sealed batches of any incarnation, and stores them without their refused bodies. Returns the result for
-    /// each batch, in order. Stores none if the certificate of one is invalid.
-    pub(crate) async fn accept(&self, mut batches: Vec<SealedBatch>) -> Result<Vec<SealResult>, AcceptError> {
-        let set_of = |signed: &Attestation| (signed.cluster.to_string(), signed.set_version);
-        let mut sets = BTreeMap::new();
-        for signed in batches.iter().map(|batch| &batch.certificate.attestation) {
-            if let Entry::Vacant(set) = sets.entry(set_of(signed)) {
-                set.insert(self.signers_of(signed).await?);
+    /// each batch that is not withdrawn, in order. Stores none if the certificate of one is invalid.
+    pub(crate) async fn accept(&self, received: Vec<SealedBatch>) -> Result<Vec<SealResult>, AcceptError> {
+        let mut batches = Vec::with_capacity(received.len());
+        let mut signers = Vec::with_capacity(received.len());
+        for batch in received {
+            match self.signers_of(&batch.certificate).await {
+                // An honest validator sends such a batch if it has an older directory, or runs an earlier release.
+                Err(AcceptError::Set { source: SetError::Withdrawn(_), .. }) => continue,
+                found => signers.push(found?),
             }
+            batches.push(batch);
         }
 
         let sync = self.clone();
         let stored = tokio::task::spawn_blocking(move || {
-            for batch in &mut batches {
-                let (keys, quorum) = sets.get(&set_of(&batch.certificate.attestation)).ok_or(AcceptError::Panicked)?;
+            for (batch, Signers { keys, quorum }) in batches.iter_mut().zip(&signers) {
                 batch.check(keys, *quorum).map_err(|source| AcceptError::Proof { batch: batch.number(), source })?;
                 batch.withhold_refused();
             }

@@ -35,6 +35,7 @@ mod seal;
 mod search;
 mod segments;
 pub(crate) mod view;
+mod withdrawn;
 
 use std::sync::Arc;
 

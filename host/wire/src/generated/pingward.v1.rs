@@ -179,6 +179,9 @@ pub struct Welcome {
     /// Absent = not reported. A node stores them, so that it follows no restore of an unrelated cluster with the same id.
     #[prost(message, optional, tag = "16")]
     pub ancestors: ::core::option::Option<Ancestors>,
+    /// Log index of the last change of tenures or withdrawals; 0 = none. A node with an older directory fetches a new one.
+    #[prost(uint64, tag = "17")]
+    pub keys_changed_at: u64,
 }
 /// The incarnations that a cluster was restored from.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

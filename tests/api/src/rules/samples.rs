@@ -141,6 +141,8 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         plain("retry", json!({ "all": true })),
         plain("accept_loss", why()),
         about("remove_validator", id(120), why()),
+        plain("withdraw_sets", json!({ "sets": ["1"], "reason": "a trial" })),
+        plain("reinstate_sets", json!({ "sets": ["1"], "reason": "a mistake" })),
         plain("confirm_restore", why()),
         plain("confirm_time", why()),
         plain("report_backup", json!({ "cluster": rig.cluster() })).with_repeat(Repeat::Harmless),

@@ -16,6 +16,7 @@ use kernel::policies::decide::Slot;
 use kernel::records::attempts::RenewAttempt;
 use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
 use kernel::records::record_set::RecordSet;
+use kernel::records::set_limits::SetId;
 use kernel::records::validators::{PolicyReadiness, ValidatorConnected};
 use kernel::supers::backup::RecordBackup;
 use kernel::supers::permits::{Applicant, TrustedRole};
@@ -304,9 +305,21 @@ fn operations() -> Vec<Kind> {
         },
         ImportSets: Few => {
             let sets = vec![(u64::from(n.turn) + 1, vec![validator().id()])];
-            Operation::ImportSets(vec![EarlierSets { genesis: EARLIER, sets }])
+            Operation::ImportSets(vec![EarlierSets::new(EARLIER, sets)])
+        },
+        WithdrawSets: Few => Operation::WithdrawSets(vec![earlier_set(n)?]),
+        ReinstateSets: Few => {
+            let sets = vec![earlier_set(n)?];
+            n.decide(Operation::WithdrawSets(sets.clone()))?;
+            Operation::ReinstateSets(sets)
         },
     })
+}
+
+fn earlier_set(n: &mut Network) -> Result<SetId> {
+    let version = u64::from(n.turn) + 1;
+    n.decide(Operation::ImportSets(vec![EarlierSets::new(EARLIER, vec![(version, vec![validator().id()])])]))?;
+    Ok(SetId { genesis: EARLIER, version })
 }
 
 fn set_class(n: &Network) -> Operation {

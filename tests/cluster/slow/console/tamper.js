@@ -24,5 +24,13 @@ async (digest) => {
   tryValue(record.certificate, "signatures", [first, second, first]);
   tryValue(record.certificate, "times", record.certificate.times.slice(0, 2));
   tryValue(keys.validators.sets.at(-1), "keys", [first.validator, second.validator, record.author]);
+  tryValue(keys.validators.sets.at(-1), "withdrawn_ms", 1);
+
+  // The set has ended. Its tenure covers the record, except for one span.
+  const all = { first: 0, last: Number.MAX_SAFE_INTEGER };
+  const tenure = { records: all, batches: all, times_ms: all };
+  keys.validators.tenures = [{ sets: all, tenure }];
+  if (!isAccepted()) missed.push("a tenure that covers the record");
+  for (const span of Object.keys(tenure)) tryValue(tenure, span, { first: 0, last: 0 });
   return missed;
 }

@@ -74,6 +74,12 @@ fn start(format: &Path, site: &Site) -> Process {
     site.start()
 }
 
+/// Starts a node of a cluster that release 0.14.0 has created. Its four validators were added one by one; the first
+/// has sealed record 1 alone, and all four record 2.
+pub fn start_in_cluster_of_four(site: &Site) -> Process {
+    start(&formats_folder().join("14/four-validators"), site)
+}
+
 /// Checks that the rows of a payout open, and that its name is still closed.
 fn check_payout(format: &Path, site: &Site) {
     let was = expected(format, "payout");

@@ -88,6 +88,7 @@ fn fuzz_frames_of_supers() {
         observers: 2,
         validator_set_version: 1,
         had_validators: false,
+        keys_changed_at: LogIndex(0),
         ancestors: None,
         policies: None,
         time_ms: Some(1_767_225_600_000),
@@ -114,7 +115,8 @@ fn fuzz_messages_of_validators() {
     let (cluster, policy) = (cluster().to_string(), Digest::of(b"policy"));
     let lost = LostAttempts { last_batch: 4, open: Some([(3, 1)].into()) };
     let stored = RecordSet::of(Genesis([1; 16]), 3..=9);
-    let holdings = Holdings { stored, deleted: RecordSet::default(), as_of: LogIndex(9) };
+    let holdings =
+        Holdings { stored, deleted: RecordSet::default(), as_of: LogIndex(9), withdrawn: Some(RecordSet::default()) };
     let hello = ValidatorHello {
         cluster: cluster.clone(),
         lost: Some(lost.clone()),

@@ -83,6 +83,8 @@ impl Sentence {
             S::BatchRetried { .. } => cluster("batch", format!("had the {what} judged by {to} in place of {from}")),
             S::BatchesRetried(_) => cluster("batch", format!("had the {what} judged by {to}")),
             S::ImportedSets => cluster("records", format!("imported sets of validators from before a restore: {to}")),
+            S::SetWithdrawal { is_withdrawn: true, .. } => cluster("validator", format!("withdrew the {what}")),
+            S::SetWithdrawal { .. } => cluster("validator", format!("undid the withdrawal of the {what}")),
             S::RecordLoss => cluster("records", format!("accepted the loss of sealed records: {to}")),
             S::Forgery(..) => cluster("forgery", format!("refused a {what}")),
             S::TimeSet => cluster("time", format!("set the cluster's time {to}")),

@@ -33,7 +33,9 @@ impl fmt::Display for Omission {
 
 impl Omission {
     pub(super) const fn hint(self) -> &'static str {
-        use ImportRefusal::{BadCertificate, Conflict, Other, OtherCluster, UnknownPlace, UnknownSet};
+        use ImportRefusal::{
+            BadCertificate, Conflict, Other, OtherCluster, OutsideTenure, UnknownPlace, UnknownSet, WithdrawnSet,
+        };
         match self {
             Self::BeyondLimits => "raise those limits and restart the node, or import on another validator",
             Self::IncompleteBatch => {
@@ -44,7 +46,10 @@ impl Omission {
                 "if this cluster has sealed them, add --keys with a keys.json that was saved after them"
             }
             Self::Refused(UnknownPlace) => "check that a super runs, and that the file is an unchanged export",
-            Self::Refused(BadCertificate | Conflict) => "take these records from another export",
+            Self::Refused(WithdrawnSet) => {
+                "all other records are stored; if you need these, an admin can undo `pingward validators withdraw`"
+            }
+            Self::Refused(BadCertificate | Conflict | OutsideTenure) => "take these records from another export",
             Self::Refused(Other) => "use the same release for the node and this program",
         }
     }

@@ -17,15 +17,18 @@ const FILE_BYTES: u64 = 4 * directory::BYTES as u64;
 /// Reads a cluster's directory, and its signed envelope if it has one.
 pub fn read_keys(file: &Path) -> Result<(Directory, Option<Envelope>), Failure> {
     let text = read_text(file, "the file with the keys", FILE_BYTES, HINT)?;
-    let invalid = |why: String| Failure::new(printable(&format!("{}: {why}", file.display())), HINT);
+    open_keys(&text).map_err(|why| Failure::new(printable(&format!("{}: {why}", file.display())), HINT))
+}
 
-    if let Ok(envelope) = serde_json::from_str(&text) {
-        let (directory, _) = Directory::open(text.as_bytes()).map_err(|error| invalid(error.to_string()))?;
+/// Decodes a directory with or without its envelope.
+pub fn open_keys(text: &str) -> Result<(Directory, Option<Envelope>), String> {
+    if let Ok(envelope) = serde_json::from_str(text) {
+        let (directory, _) = Directory::open(text.as_bytes()).map_err(|error| error.to_string())?;
         return Ok((directory, Some(envelope)));
     }
-    match serde_json::from_str(&text) {
+    match serde_json::from_str(text) {
         Ok(directory) => Ok((directory, None)),
-        Err(error) => Err(invalid(format!("this is not a directory of validators: {error}"))),
+        Err(error) => Err(format!("this is not a directory of validators: {error}")),
     }
 }
 

@@ -10,7 +10,7 @@ use kernel::records::certificate::Verdict;
 use rustls::SignatureScheme;
 use serde_json::{Value, json};
 
-use super::tests::sample_at;
+use super::tests::{sample_at, verify_record};
 
 fn page() -> String {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/protocol.md")).unwrap();
@@ -129,7 +129,29 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
         signatures.iter().all(|one| is_signed(&one["validator"], &one["signature"], kind, &signed)),
         keys["cluster"] == certificate["cluster"] && signers == signatures.len() && signers * 3 > set.len() * 2,
     ];
-    (1..).zip(steps).find(|(_, holds)| !holds).map(|(step, _)| step)
+    let failed = (1..).zip(steps).find(|(_, holds)| !holds).map(|(step, _)| step);
+    failed.or(if is_within_tenure(record, keys) { None } else { Some(8) })
+}
+
+fn includes(span: &Value, value: u64) -> bool {
+    !span.is_null()
+        && number(&span["first"]) <= value
+        && (value <= number(&span["last"]) || span["last"] == (1_u64 << 53) - 1)
+}
+
+fn is_within_tenure(record: &Value, keys: &Value) -> bool {
+    let certificate = &record["certificate"];
+    let mut tenures = keys["validators"]["tenures"].as_array().into_iter().flatten();
+    let Some(entry) = tenures.find(|entry| includes(&entry["sets"], number(&certificate["set_version"]))) else {
+        return true;
+    };
+
+    let tenure = &entry["tenure"];
+    let first = number(&certificate["first_sequence"]);
+    let seen = certificate["times"].as_array().unwrap().iter().map(|time| &time["seen_ms"]);
+    (first..first + number(&certificate["count"])).all(|sequence| includes(&tenure["records"], sequence))
+        && includes(&tenure["batches"], number(&certificate["batch"]))
+        && seen.chain([&record["ordered_ms"]]).all(|time| includes(&tenure["times_ms"], number(time)))
 }
 
 fn sample(verdict: Verdict, index: u32, first_sequence: u64) -> (Value, Value) {
@@ -167,5 +189,32 @@ fn each_step_of_the_page_rejects_a_change() {
         let mut changed = record.clone();
         *changed.pointer_mut(field).unwrap() = value;
         assert_eq!(failed_step(&changed, &keys), Some(step), "{field}");
+    }
+}
+
+#[test]
+fn the_page_and_the_program_agree_on_tenures() {
+    let (record, mut keys) = sample(Verdict::Signed, 1, 11);
+    let ordered_ms = number(&record["ordered_ms"]);
+    let span = |first: u64, last: u64| json!({ "first": first, "last": last });
+    let exact =
+        json!({ "records": span(11, 13), "batches": span(4, 4), "times_ms": span(ordered_ms, ordered_ms + 2_100) });
+
+    for (field, value, is_valid) in [
+        ("records", span(11, 13), true),
+        ("times_ms", span(0, (1 << 53) - 1), true),
+        ("records", span(11, 12), false),
+        ("records", span(12, 13), false),
+        ("batches", Value::Null, false),
+        ("times_ms", span(ordered_ms + 1, ordered_ms + 2_100), false),
+        ("times_ms", span(ordered_ms, ordered_ms + 2_099), false),
+    ] {
+        let mut tenure = exact.clone();
+        tenure[field] = value;
+        keys["validators"]["tenures"] = json!([{ "sets": span(1, 2), "tenure": tenure }]);
+        assert_eq!(failed_step(&record, &keys), if is_valid { None } else { Some(8) }, "{tenure}");
+
+        let (view, directory) = serde_json::from_value(json!([record, keys])).unwrap();
+        assert_eq!(verify_record(&view, Some(&directory)).is_ok(), is_valid, "{tenure}");
     }
 }

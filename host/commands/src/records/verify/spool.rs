@@ -8,7 +8,7 @@ use local::files::create_draft;
 use crate::failure::Failure;
 
 /// A shorter list needs no file.
-const MEMORY_BYTES: usize = 256 << 10;
+const MEMORY_BYTES: usize = 64 << 10;
 
 pub(super) struct Spool {
     /// It ends with a line end, so that the file can be read by lines.

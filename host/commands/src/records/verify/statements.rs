@@ -1,21 +1,26 @@
 //! Checks the output of `statement get` offline.
 
-use api::directory::Directory;
+use api::directory::{Directory, Signers};
 use api::view::HoldingView;
 use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
+use kernel::records::set_limits::SetId;
+use kernel::records::tenure::ProofScope;
 use kernel::{LogIndex, Points, RoundId, Standing};
 use serde_json::Value;
 
+use super::reliance::Reliance;
+use super::set_failure;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::records::saved::{parse_exact, parse_signatures};
 
 /// Checks a statement, and returns its verified fields. Without keys, checks only that it is consistent.
-pub(super) fn verify(value: Value, keys: Option<&Directory>) -> Result<HoldingView, Failure> {
+pub(super) fn verify(value: Value, keys: Option<&Directory>, reliance: &mut Reliance) -> Result<HoldingView, Failure> {
     let hint = "use the output of `pingward statement get NODE --output json`";
     let view = serde_json::from_value(value)
         .map_err(|error| Failure::new(format!("the statement cannot be read: {error}"), hint))?;
-    verify_one(&view, keys).map(|()| view)
+    reliance.add(verify_one(&view, keys)?);
+    Ok(view)
 }
 
 /// Who has signed a valid statement, and whether it may be outdated.
@@ -27,27 +32,35 @@ pub(super) fn remarks(view: &HoldingView, keys: Option<&Directory>) -> String {
     text
 }
 
-fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<(), Failure> {
-    let invalid = |why: String| {
-        let message = printable(&format!("INVALID statement of {}: {why}", view.node));
-        Failure::new(message, "do not trust this statement; get it again from another super")
-    };
-
-    let (proof, signed) = parse(view).map_err(invalid)?;
-    if !signed.statement.covers(&proof) {
-        return Err(invalid("its values do not lead to the root that was signed".into()));
+/// Returns the set that has signed.
+fn verify_one(view: &HoldingView, keys: Option<&Directory>) -> Result<SetId, Failure> {
+    let (proof, signed) = parse(view).map_err(|why| invalid(view, &why))?;
+    let statement = &signed.statement;
+    if !statement.covers(&proof) {
+        return Err(invalid(view, "its values do not lead to the root that was signed"));
     }
 
     let cluster = &view.statement.cluster;
-    let version = view.statement.set_version;
-    let (set, quorum) = match keys {
+    let signers = match keys {
         Some(keys) if *cluster != keys.cluster && !keys.is_restored_from(cluster) => {
-            return Err(invalid(format!("it belongs to {cluster}, the keys to {}", keys.cluster)));
+            return Err(invalid(view, &format!("it belongs to {cluster}, the keys to {}", keys.cluster)));
         }
-        Some(keys) => keys.set_in(cluster, version).ok_or_else(|| super::unknown_set(version))?,
-        None => (signed.signatures.iter().map(|(node, _)| *node).collect(), signed.signatures.len()),
+        Some(keys) => {
+            let signers = keys.signers_of(&ProofScope::of_statement(statement));
+            signers.map_err(|error| set_failure(error, |why| invalid(view, why)))?
+        }
+        None => {
+            Signers { keys: signed.signatures.iter().map(|(node, _)| *node).collect(), quorum: signed.signatures.len() }
+        }
     };
-    signed.check(&set, quorum).map_err(|why| invalid(why.to_string()))
+
+    signed.check(&signers.keys, signers.quorum).map_err(|why| invalid(view, &why.to_string()))?;
+    Ok(SetId { genesis: statement.cluster.genesis, version: statement.set_version })
+}
+
+fn invalid(view: &HoldingView, why: &str) -> Failure {
+    let message = printable(&format!("INVALID statement of {}: {why}", view.node));
+    Failure::new(message, "do not trust this statement; get it again from another super")
 }
 
 fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> {
@@ -116,7 +129,7 @@ mod tests {
             [(&[1, 2][..], "3 are needed"), (&[1, 2, 2], "signed twice"), (&[1, 2, 9], "not in the set")]
         {
             let (text, keys) = signed_by(signers);
-            let message = verify(text.parse().unwrap(), Some(&keys)).unwrap_err().message;
+            let message = verify(text.parse().unwrap(), Some(&keys), &mut Reliance::default()).unwrap_err().message;
             assert!(message.contains(why), "{message}");
         }
     }
@@ -124,7 +137,7 @@ mod tests {
     #[test]
     fn no_changed_byte_gives_other_verified_values() {
         let (text, keys) = signed_by(&[1, 2, 4]);
-        let verified = to_json(&verify(text.parse().unwrap(), Some(&keys)).unwrap());
+        let verified = to_json(&verify(text.parse().unwrap(), Some(&keys), &mut Reliance::default()).unwrap());
         assert_eq!(verified["wallet"], 70);
 
         for at in 0..text.len() {
@@ -132,7 +145,7 @@ mod tests {
             changed[at] ^= 1;
             // A field that is null may be missing, so a change of its name has no effect.
             if let Ok(value) = serde_json::from_slice(&changed)
-                && let Ok(values) = verify(value, Some(&keys))
+                && let Ok(values) = verify(value, Some(&keys), &mut Reliance::default())
             {
                 assert_eq!(to_json(&values), verified, "byte {at}");
             }

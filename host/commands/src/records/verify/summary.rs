@@ -5,8 +5,10 @@ use api::view::{RecordRange, RecordView, to_json};
 use kernel::Genesis;
 use kernel::records::certificate::Verdict;
 use kernel::records::record_set::RecordSet;
+use kernel::records::set_limits::SetId;
 use serde_json::Value;
 
+use super::reliance::Reliance;
 use crate::records::record::{reason_of, signers};
 use crate::records::saved::file::SavedRecord;
 use crate::records::saved::ranges::{sequences_text, span};
@@ -20,12 +22,14 @@ const NO_TIME: &str = "the field `times` is missing, as if a release before 0.10
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ProvenFacts {
     pub genesis: Genesis,
+    pub set_version: u64,
     /// The time by which a quorum had seen the record, if it proves one.
     pub seen_by_ms: Option<u64>,
 }
 
-#[derive(Default)]
-pub(super) struct Summary {
+pub(super) struct Summary<'a> {
+    keys: &'a Directory,
+    reliance: Reliance,
     /// A record counts as often as the file has it.
     pub count: u64,
     /// The part of `count` that the validators have refused.
@@ -40,13 +44,28 @@ pub(super) struct Summary {
     has_too_many_gaps: bool,
     /// Whether the records come from `record watch`, and may be meant as a backup.
     is_export: bool,
-    /// The records that were sealed when the keys were saved.
-    sealed: RecordSet,
 }
 
-impl Summary {
-    pub(super) fn new(keys: &Directory) -> Self {
-        Self { sealed: RecordRange::to_set(&keys.validators.sealed), ..Self::default() }
+impl<'a> Summary<'a> {
+    pub(super) fn new(keys: &'a Directory) -> Self {
+        Self {
+            keys,
+            reliance: Reliance::default(),
+            count: 0,
+            refused: 0,
+            refusal: String::new(),
+            first: None,
+            timed: 0,
+            seen_by_ms: None,
+            present: RecordSet::default(),
+            has_too_many_gaps: false,
+            is_export: false,
+        }
+    }
+
+    /// Whether a sequence number may have occurred twice.
+    pub(super) fn may_repeat(&self) -> bool {
+        self.has_too_many_gaps || self.count > self.present.len()
     }
 
     /// Whether the record is known to have occurred before.
@@ -56,6 +75,7 @@ impl Summary {
 
     pub(super) fn add(&mut self, saved: SavedRecord, facts: ProvenFacts) {
         self.count += 1;
+        self.reliance.add(SetId { genesis: facts.genesis, version: facts.set_version });
         if saved.record.state != Verdict::Signed.name() {
             self.refused += 1;
             self.refusal = reason_of(saved.record.certificate.as_ref()).into();
@@ -78,17 +98,19 @@ impl Summary {
 
     /// An export that was cut off between two lines has no gap. Only the keys show what it lacks.
     fn sealed_outside(&self) -> RecordSet {
-        if self.is_export { self.sealed.clone().without(&span(&self.present)) } else { RecordSet::default() }
+        let sealed = RecordRange::to_set(&self.keys.validators.sealed);
+        if self.is_export { sealed.without(&span(&self.present)) } else { RecordSet::default() }
     }
 
     /// The fields for programs. `gaps` is null if they are too many.
-    pub(super) fn fields(&self) -> [(&'static str, Value); 5] {
+    pub(super) fn fields(&self) -> [(&'static str, Value); 6] {
         [
             ("signed", (self.count - self.refused).into()),
             ("refused", self.refused.into()),
             ("ranges", to_json(&RecordRange::all_of(&span(&self.present)))),
             ("gaps", to_json(&self.gaps().as_ref().map(RecordRange::all_of))),
             ("sealed_outside", to_json(&RecordRange::all_of(&self.sealed_outside()))),
+            ("earlier_sets", self.reliance.to_json(self.keys)),
         ]
     }
 
@@ -100,6 +122,7 @@ impl Summary {
             Some(_) | None => self.count_lines(seen),
         };
 
+        lines.extend(self.reliance.lines(self.keys, "record", "records"));
         if self.count > 1 || self.is_export {
             lines.extend(self.range_lines());
         }

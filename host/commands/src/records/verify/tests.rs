@@ -27,16 +27,17 @@ fn read_records(file: &Path) -> Result<Vec<RecordView>, Failure> {
     Ok(records)
 }
 
-fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<Option<u64>, Failure> {
+pub(super) fn verify_record(record: &RecordView, keys: Option<&Directory>) -> Result<Option<u64>, Failure> {
     RecordVerifier { keys, body: None, last: None }.verify(record).map(|facts| facts.seen_by_ms)
 }
 
 fn records_text(records: &[RecordView], times: &[Option<u64>]) -> String {
-    let mut summary = Summary::default();
+    let (_, keys) = sample(Verdict::Signed);
+    let mut summary = Summary::new(&keys);
     for (record, &seen_by_ms) in records.iter().zip(times) {
         summary.add(
             SavedRecord { record: record.clone(), place: None },
-            ProvenFacts { genesis: cluster().genesis, seen_by_ms },
+            ProvenFacts { genesis: cluster().genesis, set_version: 2, seen_by_ms },
         );
     }
     summary.text()
@@ -102,7 +103,7 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
         version: 2,
         quorum: 3,
         set: Vec::new(),
-        sets: vec![SetEntry { version: 2, keys: keys.into() }],
+        sets: vec![SetEntry { version: 2, keys: keys.into(), withdrawn_ms: None }],
         earlier: Vec::new(),
         ..ValidatorSet::default()
     };
@@ -145,7 +146,7 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
     keys.ancestors.push(cluster().to_string());
     assert!(verify_record(&record, Some(&keys)).unwrap_err().message.contains("no set of version 2"));
     let sets = std::mem::take(&mut keys.validators.sets);
-    keys.validators.earlier.push(EarlierEntry { cluster: cluster().to_string(), sets });
+    keys.validators.earlier.push(EarlierEntry { cluster: cluster().to_string(), sets, tenures: Vec::new() });
     verify_record(&record, Some(&keys)).unwrap();
 
     // After the restore of an older backup, the record's incarnation is no ancestor.
@@ -198,9 +199,10 @@ fn the_range_and_the_gaps_of_each_incarnation_are_named() {
     let (record, _) = sample(Verdict::Signed);
     let add = |summary: &mut Summary, genesis, sequence| {
         let saved = SavedRecord { record: RecordView { sequence, ..record.clone() }, place: None };
-        summary.add(saved, ProvenFacts { genesis: Genesis([genesis; 16]), seen_by_ms: None });
+        summary.add(saved, ProvenFacts { genesis: Genesis([genesis; 16]), set_version: 2, seen_by_ms: None });
     };
-    let mut summary = Summary::default();
+    let (_, keys) = sample(Verdict::Signed);
+    let mut summary = Summary::new(&keys);
     [2, 9, 3, 5, 3].into_iter().for_each(|sequence| add(&mut summary, 1, sequence));
     assert_eq!(summary.range_lines(), ["sequences: 2 to 9", "gaps: 4, 6 to 8 (4 records)", "repeated: 1 record"]);
 

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 use super::super::health::local_api;
 use super::super::start_command;
-use super::{Finding, Verdict, backup, data_files, differences, history, service, url};
+use super::{Finding, Verdict, backup, data_files, differences, history, service, sets, url};
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
 use crate::options::connection::own_port;
@@ -170,6 +170,16 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     {
         let detail = format!("cannot check the cluster's policies and settings: {}", failure.message);
         findings.push(Finding::warning("node", detail, "see its log, and run this command again"));
+    }
+
+    if status.group.is_some() {
+        match api.read::<Directory>("/v1/validators/keys").await {
+            Ok(directory) => findings.extend(sets::check(&directory)),
+            Err(failure) => {
+                let detail = format!("cannot check the earlier sets of validators: {}", failure.message);
+                findings.push(Finding::warning("validators", detail, "see the node's log, and run this command again"));
+            }
+        }
     }
 
     if let Some(validator) = status.validator {

@@ -20,6 +20,7 @@ use crate::points::payout::{PayoutRequest, PayoutRow};
 use crate::policies::decide::Slot;
 use crate::records::past::EarlierSets;
 use crate::records::record_set::RecordSet;
+use crate::records::set_limits::SetId;
 use crate::records::validators::Validator;
 use crate::signed::Proof;
 use crate::supers::permits::{Applicant, TrustedRole};
@@ -269,6 +270,12 @@ pub enum Operation {
     /// Adds sets of validators of earlier incarnations, for which the admin vouches. It replaces no known set.
     #[n(145)]
     ImportSets(#[n(0)] Vec<EarlierSets>),
+    /// Makes all proofs of these earlier sets of validators invalid.
+    #[n(146)]
+    WithdrawSets(#[n(0)] Vec<SetId>),
+    /// Undoes [`Operation::WithdrawSets`].
+    #[n(147)]
+    ReinstateSets(#[n(0)] Vec<SetId>),
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
     #[n(18)]

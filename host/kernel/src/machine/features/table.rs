@@ -388,6 +388,10 @@ features! {
     SharedMemory = 13,
     /// Reports and the state have the [`certificate`](crate::checks::certificate) of a service that will soon expire.
     CertificateWarnings = 13,
+
+    // Release 0.15.0
+    /// An ended set of validators counts only for its [`tenure`](crate::records::tenure), and an admin can withdraw it.
+    Tenures = 14,
 }
 
 #[cfg(test)]

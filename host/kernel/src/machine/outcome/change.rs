@@ -10,6 +10,7 @@ use crate::members::owner::maintenance::Window;
 use crate::policies::EMERGENCY;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::decide::Slot;
+use crate::records::set_limits::SetId;
 use crate::{AuthMethod, Digest, LogIndex, NodeId, RoundId};
 
 mod untyped;
@@ -190,6 +191,14 @@ pub enum ChangeSubject {
     /// An admin added sets of validators of earlier incarnations. The new value is their number.
     #[n(145)]
     ImportedSets,
+    /// An admin withdrew a set of validators, or undid that.
+    #[n(146)]
+    SetWithdrawal {
+        #[n(0)]
+        set: SetId,
+        #[n(1)]
+        is_withdrawn: bool,
+    },
     /// A super proposed a forged command of this kind.
     #[n(27)]
     Forgery(#[n(0)] String, #[n(1)] NodeId),
@@ -300,6 +309,7 @@ impl fmt::Display for ChangeSubject {
             Self::BatchesRetried(count) => write!(f, "records of all unsealed batches ({count})"),
             Self::RecordLoss => f.write_str("lost records"),
             Self::ImportedSets => f.write_str("imported sets of validators"),
+            Self::SetWithdrawal { set, .. } => write!(f, "set {}:{} of validators", set.genesis, set.version),
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),

@@ -17,6 +17,7 @@ use crate::policies::approval::Approvers;
 use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::decide::Tariff;
 use crate::records::order::Counters;
+use crate::records::tenure::Tenure;
 use crate::round::SeatRow;
 use crate::round::shortening::Shortening;
 use crate::settlement::pay_flow::PayFlow;
@@ -205,6 +206,12 @@ pub struct Meta {
     /// `None` unless the rounds have just become shorter, as always before `Feature::RoundLengthGrace`.
     #[n(63)]
     pub shortening: Option<Shortening>,
+    /// What the present set of validators has sealed; `None` if that is nothing, and always before `Feature::Tenures`.
+    #[n(64)]
+    pub tenure: Option<Tenure>,
+    /// Log index of the last change of tenures or withdrawals that starts no new set. An older directory is outdated.
+    #[n(65)]
+    pub keys_changed_at: Option<LogIndex>,
 }
 
 impl Meta {

@@ -7,6 +7,7 @@ use super::*;
 use crate::LogIndex;
 use crate::records::copies::{Copies, Holdings, StorageReport, ValidatorCounts};
 use crate::records::record_set::RecordSet;
+use crate::records::set_limits::SetId;
 
 const NONE: RangeInclusive<u64> = RangeInclusive::new(1, 0);
 
@@ -27,7 +28,7 @@ fn sealed_world() -> World {
 
 /// The report of a connected validator that has seen all seals.
 fn report(stored: RangeInclusive<u64>, deleted: RangeInclusive<u64>) -> StorageReport {
-    let holdings = Holdings { stored: set(stored), deleted: set(deleted), as_of: LogIndex(u64::MAX) };
+    let holdings = Holdings { stored: set(stored), deleted: set(deleted), as_of: LogIndex(u64::MAX), withdrawn: None };
     StorageReport { holdings: Some(holdings), is_connected: true, ..StorageReport::default() }
 }
 
@@ -47,6 +48,32 @@ fn records_are_scarce_below_a_quorum_of_copies_and_lost_without_any() {
     assert_eq!((copies.sealed(), copies.wanted(), copies.scarce(), copies.lost()), (6, 3, set(3..=5), set(6..=6)));
     assert_eq!(copies.counts_of(&id(&key(3))), Some(ValidatorCounts { stored: 2, missing: 4 }));
     assert_eq!([1, 2, 4].map(|number| copies.last_copies(&id(&key(number)))), [set(5..=5), set(NONE), set(NONE)]);
+}
+
+/// The report of a validator that keeps the first records for a withdrawn set, and stores the rest up to 6.
+fn withholds(last: u64) -> StorageReport {
+    let mut report = stores(last + 1..=6);
+    report.holdings.as_mut().unwrap().withdrawn = Some(set(1..=last));
+    report
+}
+
+#[test]
+fn the_records_of_a_withdrawn_set_are_given_up_even_if_some_validators_cannot_tell() {
+    let mut world = sealed_world();
+    add_validator(&mut world, 5).unwrap();
+    let absent = StorageReport { is_connected: false, ..withholds(0) };
+    let reports = [withholds(2), stores(1..=6), absent, stores(3..=6), stores(3..=6)];
+    assert!(count(&world, &reports).facts().past.given_up.is_empty(), "no set is withdrawn yet");
+
+    world.operate("", Operation::WithdrawSets(vec![SetId { genesis: cluster().genesis, version: 4 }])).reply.unwrap();
+    let copies = count(&world, &reports);
+    assert_eq!((copies.facts().past.given_up, copies.lost(), copies.scarce()), (set(1..=2), set(NONE), set(NONE)));
+    assert_eq!(copies.counts_of(&id(&key(5))), Some(ValidatorCounts { stored: 4, missing: 0 }));
+
+    // Another validator has valid records with these numbers, so those of the first one are forged.
+    let copies = count(&world, &[withholds(2), withholds(0)]);
+    assert!(copies.facts().past.given_up.is_empty());
+    assert_eq!(copies.counts_of(&id(&key(1))), Some(ValidatorCounts { stored: 4, missing: 2 }));
 }
 
 #[test]

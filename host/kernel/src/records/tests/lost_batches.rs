@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::base::envelope::TIME_TYPE;
+use crate::records::tenure::ProofScope;
 use crate::records::times::{SignedTime, SignedTimes};
 use crate::supers::restore::hold::ValidatorAhead;
 use crate::supers::restore::report::Subject;
@@ -57,6 +58,22 @@ fn the_certificate_of_a_lost_batch_stops_records_until_a_restore() {
     assert_eq!(Vec::from_iter(lost.map(|it| (it.subject, it.node()))), [(Subject::History, Some(id(&key(1))))]);
     assert!(!report(&mut old, Some(certificate)));
     assert_eq!(order_bodies(&mut old, &["new"]), [ordered_at(1, 1)]);
+}
+
+#[test]
+fn a_set_that_has_sealed_lost_batches_gets_no_limit() {
+    for is_reported_first in [true, false] {
+        let mut old = old_state();
+        let certificate = later_certificate(&old);
+        if is_reported_first {
+            assert!(report(&mut old, Some(certificate.clone())));
+        }
+        old.operate("", Operation::RemoveValidator(id(&key(4)))).reply.unwrap();
+        assert!(report(&mut old, Some(certificate.clone())));
+
+        let tenure = old.state.validators.limits.as_ref().unwrap().tenures[&4];
+        assert_eq!(tenure.check(&ProofScope::of_batch(&certificate)), Ok(()));
+    }
 }
 
 #[test]

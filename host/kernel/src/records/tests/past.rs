@@ -52,6 +52,6 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     assert_eq!(backup.state.sealed_records(), RecordSet::of(cluster().genesis, 1..=2));
     assert_eq!(backup.state.new_record_facts(facts), None);
 
-    let own = EarlierSets { genesis: Genesis([1; 16]), sets: vec![(7, vec![id(&key(9))])] };
+    let own = EarlierSets::new(Genesis([1; 16]), vec![(7, vec![id(&key(9))])]);
     assert_eq!(backup.state.new_record_facts(RecordFacts { sets: vec![own], ..RecordFacts::default() }), None);
 }

@@ -193,6 +193,9 @@ impl State {
         let time_ms = self.advance_time(now_ms);
         all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false, sealed_batch });
         self.meta.missing_rounds = Some(all);
+        if let Some(certificate) = &ahead.certificate {
+            self.lift_tenure(certificate, fx);
+        }
 
         let change =
             ChangeLogEntry::new(ChangeSubject::MissingRounds(validator), settled.to_string(), checked.to_string());

@@ -186,6 +186,9 @@ impl Comparison<'_> {
             tariff_policy: _,
             unused_components: _,
             records: _,
+            // The newest set stays open, and the recovery has added the tenures of the others.
+            tenure: _,
+            keys_changed_at: _,
         } = meta;
 
         let now = self.now;

@@ -117,6 +117,7 @@ mod tests {
             observers: 0,
             validator_set_version: 0,
             had_validators: false,
+            keys_changed_at: kernel::LogIndex(0),
             ancestors: None,
             policies: None,
             time_ms: None,

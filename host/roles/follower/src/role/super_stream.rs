@@ -254,6 +254,7 @@ impl SuperStream<'_> {
             view.leader = welcome.leader;
             view.super_urls = known.super_urls();
             view.set_version = welcome.validator_set_version;
+            view.keys_changed_at = welcome.keys_changed_at;
             view.may_have_records = welcome.validator_set_version > 0 || welcome.had_validators;
             view.reconnect_spread_ms = welcome.reconnect_spread_ms;
             view.refused = None;

@@ -255,7 +255,7 @@ async fn follow_fee(
     draining.run_until_cancelled(following).await;
 }
 
-/// Requests a newer directory when a super announces a newer set of validators than the known one, and reports
+/// Requests a newer directory when a super announces a newer set, tenure or withdrawal of validators, and reports
 /// whether the cluster has never had any.
 async fn follow_validators(
     mut follower_view: watch::Receiver<FollowerView>,
@@ -264,14 +264,15 @@ async fn follow_validators(
     draining: CancellationToken,
 ) {
     loop {
-        let announced = {
+        let directory = directory_cache.directory().borrow().clone();
+        let is_outdated = {
             let view = follower_view.borrow_and_update();
             has_no_validators.send_replace(view.leader.is_some() && !view.may_have_records);
-            view.set_version
+            let (set_version, index) = directory.map_or((0, 0), |it| (it.validators.version, it.version));
+            view.set_version > set_version || view.keys_changed_at.0 > index
         };
 
-        let known = directory_cache.directory().borrow().as_ref().map_or(0, |directory| directory.validators.version);
-        if announced > known {
+        if is_outdated {
             directory_cache.stale().notify_one();
         }
 

@@ -1,12 +1,10 @@
-//! The set of validators, the directory, and evidence against a validator.
+//! The present set of validators, and evidence against a validator.
 
-use api::directory::{self, Directory};
-use api::envelope::{Envelope, from_base64};
+use api::envelope::from_base64;
 use api::problem::{Code, Problem};
 use api::request::{AddValidator, Reason, RetryBody};
-use api::saved_keys::SavedKeys;
 use api::view::{Changed, CopiesView, RecordRange, UnsealedView, ValidatorView, ValidatorsView};
-use axum::extract::{Request, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::base::format::pluralize;
 use kernel::operator::idempotency::request_digest;
@@ -15,7 +13,6 @@ use kernel::records::record_set::RecordSet;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use kernel::{Command, NodeId, Operation, Reply};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
-use rest::parameters::envelope_body;
 use serde::Deserialize;
 use supernode::records::hub::CollectorFailure;
 use utoipa::{IntoParams, ToSchema};
@@ -108,25 +105,6 @@ pub async fn add(
     let address = config::PeerAddress { key: None, ..address }.to_string();
     let validator = Validator { node, name: body.name, address, has_connected: false };
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
-}
-
-/// Adds the sets of validators from keys that were saved before a restore.
-///
-/// The body is a saved answer of `GET /v1/directory`. The admin vouches for it, so its signer may be unknown: a wrong
-/// file can make forged records valid. Known sets stay as they are. `changed` is the number of new sets.
-#[utoipa::path(post, path = "/v1/records/earlier-sets", tag = "records", request_body = Envelope,
-    responses((status = 200, body = Changed), (status = 409, description = "not_imported, full")))]
-pub async fn import_sets(
-    by: ChangeAuthor,
-    State(app): State<App>,
-    request: Request,
-) -> Result<ChangeResponse<Changed>, Problem> {
-    let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
-    let freshness = app.await_linearizable().await?;
-    let current = app.read(freshness, |state| Directory::of(state, state.meta.stamp_ms)).await?.body;
-    let keys = SavedKeys::open(&envelope, &current)?;
-
-    apply_change(&app, by, String::new(), Operation::ImportSets(keys.directory.record_facts().sets)).await
 }
 
 /// Parameters of a validator's removal.

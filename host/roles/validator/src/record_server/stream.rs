@@ -68,10 +68,10 @@ impl BatchStream {
 
             self.server.readers.check(self.node).await?;
             for batch in page {
-                if self.takes_withheld || batch.records.iter().all(|record| record.whole().is_some()) {
+                if self.can_send(&batch) {
                     self.send_batch(SealedBatch::clone(&batch)).await?;
                     has_sent = true;
-                } else if has_sent {
+                } else if has_sent && !self.takes_withheld {
                     // An earlier release passes a gap only at the start of a stream, so it must begin another one.
                     return Ok(());
                 }
@@ -97,13 +97,22 @@ impl BatchStream {
                     left = *left.start()..=below;
 
                     self.server.readers.check(self.node).await?;
-                    for batch in page {
+                    for batch in page.into_iter().filter(|batch| !self.is_withdrawn(batch)) {
                         self.send_batch(batch).await?;
                     }
                 }
             }
         }
         Ok(())
+    }
+
+    fn is_withdrawn(&self, batch: &SealedBatch) -> bool {
+        self.server.sync.is_withdrawn(&batch.certificate.attestation)
+    }
+
+    fn can_send(&self, batch: &SealedBatch) -> bool {
+        let is_readable = self.takes_withheld || batch.records.iter().all(|record| record.whole().is_some());
+        is_readable && !self.is_withdrawn(batch)
     }
 
     async fn send_batch(&self, mut batch: SealedBatch) -> Result<(), Status> {

@@ -8,7 +8,7 @@ use kernel::records::absence::{Absence, Unsearched};
 use kernel::records::record_set::RecordSet;
 use kernel::records::validators::least_quorum;
 use store::StoreError;
-use wire::records::Fetched;
+use wire::records::{Fetched, RecordWithProof};
 
 use super::{AskError, RecordSync, SyncMode};
 
@@ -48,9 +48,14 @@ impl RecordSync {
         Ok((found, Unsearched { records: before.records.union(&after.records), ..after }))
     }
 
-    /// Finds a record in this node's stores. It reads the disk.
+    /// Finds a record in this node's stores, unless its set is withdrawn. It reads the disk.
+    pub(crate) fn find(&self, digest: Digest) -> Result<Option<RecordWithProof>, StoreError> {
+        Ok(self.stores.find(&digest)?.filter(|found| !self.is_withdrawn(&found.proof.certificate.attestation)))
+    }
+
+    /// Like [`Self::find`], and says what was not searched.
     pub fn fetch_stored(&self, digest: Digest) -> Result<Fetched, StoreError> {
-        Ok(match self.with_unsearched(|| self.stores.find(&digest))? {
+        Ok(match self.with_unsearched(|| self.find(digest))? {
             (Some(found), _) => Fetched::Found(Box::new(found)),
             (None, unsearched) => Fetched::Missing(Some(unsearched)),
         })

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use api::directory::Signers;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::records::absence::Unsearched;
@@ -244,7 +245,7 @@ impl RecordSync {
                     return Err(AskError::OtherRecord);
                 }
 
-                let (keys, quorum) = self.signers_of(&certificate.attestation).await?;
+                let Signers { keys, quorum } = self.signers_of(certificate).await?;
                 let checked = batch.iter().try_for_each(RecordWithProof::check).and(certificate.check(&keys, quorum));
                 checked.map_err(|source| AcceptError::Proof { batch: certificate.attestation.batch, source })?;
                 // A page can have hundreds of certificates, and pings must not wait for them.

@@ -24,8 +24,10 @@ impl RecordSync {
         }
 
         let own = self.stores.holdings()?;
-        let missing = elsewhere.clone().without(&own.stored).without(&own.deleted).union(&self.missing(&own));
-        Ok(Inventory { own, missing, ..inventory })
+        let withdrawn = self.withdrawn(&own).union(&self.state.lock().withdrawn);
+        let missing = elsewhere.clone().without(&own.stored).without(&own.deleted).without(&withdrawn);
+        let missing = missing.union(&self.missing(&own));
+        Ok(Inventory { own, missing, given_up: inventory.given_up.union(&withdrawn), ..inventory })
     }
 
     /// Renews the directory, or else asks the validators. Returns the records that the directory may not list, or

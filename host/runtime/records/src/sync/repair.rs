@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::join_all;
-use kernel::records::copies::Holdings;
+use kernel::records::copies::{Holdings, reported_withdrawn};
 use kernel::records::record_set::RecordSet;
 use kernel::records::retention::deleted_by_all;
 use local::retry::RetryDelay;
@@ -115,7 +115,8 @@ impl RecordSync {
         let skipped_to = self.state.lock().skipped_to;
         let mut answers: Vec<_> =
             validators.iter().zip(join_all(validators.iter().map(|to| self.holdings_of(to))).await).collect();
-        self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()));
+        let withdrawn = self.withdrawn_anywhere(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
+        self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()), &withdrawn);
 
         // The directory from before its start does not show a validator what the others have sealed since.
         let has_answer = answers.iter().any(|(_, answer)| matches!(answer, Ok(_) | Err(AskError::TooOld)));
@@ -125,7 +126,7 @@ impl RecordSync {
         let mut has_copied = false;
         for (to, answer) in answers {
             match answer {
-                Ok(holdings) => has_copied |= self.copy_from(reader, to, &holdings.stored).await,
+                Ok(holdings) => has_copied |= self.copy_from(reader, to, &holdings.copies(&withdrawn)).await,
                 // Such a validator can only send everything after a seal. A follower's own stream asks for that.
                 Err(AskError::TooOld) if self.mode == SyncMode::Validator && self.can_store(self.cluster.genesis) => {
                     let after = *self.feed.complete_to().borrow();
@@ -146,13 +147,20 @@ impl RecordSync {
         has_copied
     }
 
+    /// The records that this node or one of these validators keeps for a withdrawn set.
+    fn withdrawn_anywhere<'a>(&self, answers: impl Iterator<Item = &'a Holdings>) -> RecordSet {
+        let tenures = self.withdrawn_tenures();
+        // A store that cannot be read reports nothing. The task that reopens it logs the failure.
+        reported_withdrawn(answers, &tenures).union(&reported_withdrawn(&self.stores.holdings(), &tenures))
+    }
+
     /// Remembers the holdings of the other validators; `None` for one that gave no answer.
-    fn note_offers<'a>(&self, answers: impl Iterator<Item = Option<&'a Holdings>>) {
+    fn note_offers<'a>(&self, answers: impl Iterator<Item = Option<&'a Holdings>>, withdrawn: &RecordSet) {
         let unknown = Holdings::default();
         let mut offered = Holdings::default();
         let mut deleted = Vec::new();
         for holdings in answers.map(|answer| answer.unwrap_or(&unknown)) {
-            offered.stored = offered.stored.union(&holdings.stored);
+            offered.stored = offered.stored.union(&holdings.copies(withdrawn));
             deleted.push(holdings.deleted.clone());
         }
 
@@ -164,6 +172,7 @@ impl RecordSync {
         let given_up = self.listed(|validators| &validators.given_up);
         let mut state = self.state.lock();
         state.returned = given_up.intersection(&offered.stored);
+        state.withdrawn = withdrawn.clone().without(&offered.stored);
         state.offered = offered;
     }
 

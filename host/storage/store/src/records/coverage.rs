@@ -26,7 +26,13 @@ impl Records {
             }
 
             let deleted = RecordSet::of(self.genesis, 1..=view.value(rows::DELETED_UP_TO)?.unwrap_or(0));
-            Ok(Holdings { deleted: deleted.without(&stored), stored, as_of: view.tally()?.complete })
+            let deleted = deleted.without(&stored);
+
+            let sets = view.withdrawn_sets()?;
+            let withdrawn = sets.records().intersection(&stored);
+            let stored = stored.without(&withdrawn);
+            let withdrawn = if sets.is_complete() { Some(withdrawn) } else { None };
+            Ok(Holdings { stored, deleted, as_of: view.tally()?.complete, withdrawn })
         })
     }
 

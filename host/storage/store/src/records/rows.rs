@@ -40,6 +40,8 @@ pub(crate) const INDEXED_TO: Key = Table::Meta.key(7);
 pub(crate) const REFILLED_UP_TO: Key = Table::Meta.key(8);
 /// See [`LastPruned`].
 pub(crate) const LAST_PRUNED: Key = Table::Meta.key(9);
+/// See [`withdrawn`](super::withdrawn).
+pub(crate) const WITHDRAWN: Key = Table::Meta.key(10);
 
 /// The space of a batch's rows in the index and in its frames, without those of its records, in bytes.
 const BATCH_ROWS_BYTES: u64 = 720;

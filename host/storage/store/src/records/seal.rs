@@ -122,6 +122,7 @@ impl RecordsTransaction<'_> {
 
         self.index_for_search(batch);
         self.cover(head.sequences())?;
+        self.note_if_withdrawn(batch)?;
         self.note_rewinds(&head)?;
         self.list_refused_bodies(batch)?;
         self.count_space(at, location)?;

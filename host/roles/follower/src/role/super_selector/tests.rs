@@ -43,6 +43,7 @@ fn welcome(observers: u32) -> Welcome {
         observers,
         validator_set_version: 0,
         had_validators: false,
+        keys_changed_at: kernel::LogIndex(0),
         ancestors: None,
         policies: None,
         time_ms: None,

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use api::directory::SetError;
 use api::header::{Header, random_nonce};
 use config::{Config, Role};
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::records::order::OrderResult;
 use kernel::records::record::Record;
+use kernel::records::tenure::ProofScope;
 use kernel::records::validators::Validator;
 use kernel::{Digest, Operation};
 use net::cluster_time::system_time_ms;
@@ -137,9 +139,10 @@ pub async fn wait_until_stored(node: &Node, digest: Digest) -> RecordWithProof {
 
     record.proof.check(digest).unwrap();
     let directory = part.directory.borrow().clone();
-    let version = record.proof.certificate.attestation.set_version;
-    if let Some((set, quorum)) = directory.and_then(|it| it.set_in(&it.cluster, version)) {
-        record.proof.certificate.check(&set, quorum).unwrap();
+    let certificate = &record.proof.certificate;
+    match directory.map(|it| it.signers_of(&ProofScope::of_batch(certificate))) {
+        None | Some(Err(SetError::Unknown(_))) => {}
+        Some(signers) => signers.map(|it| certificate.check(&it.keys, it.quorum)).unwrap().unwrap(),
     }
     record
 }

@@ -121,28 +121,54 @@ function checkSignatures({ record }) {
 
 const NO_KEYS = "The validators' keys are not available, so the signers are unknown.";
 
-/** Checks that the signatures are from a quorum of the certificate's set. Returns its size, and a description. */
-function quorumOf({ cluster, set_version }, directory, signatures) {
+const isWithin = (span, number) =>
+  span != null && span.first <= number && (number <= span.last || span.last === Number.MAX_SAFE_INTEGER);
+
+/** Checks that an ended set can have sealed this record. A certificate without times passes the check of times. */
+function checkTenure({ certificate, ordered_ms }, tenure) {
+  const { set_version, batch, first_sequence, count: size, times } = certificate;
+  const signedTimes = times?.length ? [ordered_ms, ...times.map(({ seen_ms }) => seen_ms)] : [];
+  ensure(
+    [first_sequence, first_sequence + size - 1].every((sequence) => isWithin(tenure.records, sequence)) &&
+      isWithin(tenure.batches, batch) &&
+      signedTimes.every((ms) => isWithin(tenure.times_ms, ms)),
+    `The set ${set_version} of validators has ended, and it never sealed this record.`,
+  );
+}
+
+/** The keys of the set that a record's certificate names, if that set can have sealed it, and whether it is the present one. */
+function setOf(record, directory) {
+  const { cluster, set_version } = record.certificate;
   const { validators } = directory;
   const incarnation =
     directory.cluster === cluster ? validators : validators.earlier?.find((old) => old.cluster === cluster);
   ensure(incarnation, "The keys belong to another cluster.");
-  const keys = incarnation.sets.find((set) => set.version === set_version)?.keys;
-  ensure(keys, `The keys have no set of version ${set_version}. They may be too old.`);
+  const set = incarnation.sets.find(({ version }) => version === set_version);
+  ensure(set, `The keys have no set of version ${set_version}. They may be too old.`);
+  ensure(set.withdrawn_ms == null, `An admin has withdrawn the set ${set_version} of validators.`);
+  const ended = incarnation.tenures?.find(({ sets }) => isWithin(sets, set_version));
+  if (ended) checkTenure(record, ended.tenure);
+  return { keys: set.keys, isPresent: incarnation === validators && set_version === validators.version };
+}
+
+/** Checks that the signatures are from a quorum of the certificate's set. Returns its size, and a description. */
+function quorumOf(record, directory, signatures) {
+  const { keys, isPresent } = setOf(record, directory);
   const signers = new Set(signatures.map(({ validator }) => validator));
   ensure(signers.size === signatures.length, "A validator signed twice.");
   for (const signer of signers) ensure(keys.includes(signer), `${short(signer)} is not in the set of validators.`);
   const quorum = Math.floor((2 * keys.length) / 3) + 1;
   const text = `${signers.size} of ${count(keys.length, "validator")} signed; the quorum is ${quorum}.`;
   ensure(signers.size >= quorum, text);
-  return { quorum, text };
+  return { quorum, text: isPresent ? text : `${text} They are an earlier set of validators.` };
 }
 
-function checkQuorum({ record: { certificate }, directory }) {
-  return directory ? passed(quorumOf(certificate, directory, certificate.signatures).text) : unchecked(NO_KEYS);
+function checkQuorum({ record, directory }) {
+  return directory ? passed(quorumOf(record, directory, record.certificate.signatures).text) : unchecked(NO_KEYS);
 }
 
-function checkTimes({ record: { certificate, ordered_ms }, directory }) {
+function checkTimes({ record, directory }) {
+  const { certificate, ordered_ms } = record;
   const { times } = certificate;
   if (!times?.length) return { result: "none", text: "It proves no time: an older release sealed or stored it." };
   for (const { validator, seen_ms, signature } of times) {
@@ -150,7 +176,7 @@ function checkTimes({ record: { certificate, ordered_ms }, directory }) {
     ensure(isSigned(validator, "time+cbor", payload, signature), `${short(validator)} did not sign these times.`);
   }
   if (!directory) return unchecked(NO_KEYS);
-  const { quorum } = quorumOf(certificate, directory, times);
+  const { quorum } = quorumOf(record, directory, times);
   const seen = times.map(({ seen_ms }) => seen_ms).toSorted((a, b) => a - b)[quorum - 1];
   // The text has whole seconds, and must not claim an earlier time than the signatures prove.
   return passed(`A quorum had seen the record by ${time(seen + 999)}.`);

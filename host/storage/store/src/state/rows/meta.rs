@@ -146,6 +146,8 @@ mod tests {
             usual_times: None,
             away_clock_ms: None,
             shortening: None,
+            tenure: None,
+            keys_changed_at: None,
             spot_checked: None,
             last_backup_ms: None,
             missing_rounds: None,

@@ -47,6 +47,7 @@ mod tests {
             sets: draw.some(|draw| (draw.number(), draw.some(Draw::node))),
             earlier: None,
             past: None,
+            limits: None,
         };
         check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "cc856c7eab8d2595");
     }

@@ -1,0 +1,83 @@
+use kernel::FeatureLevel;
+use kernel::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS};
+use kernel::records::past::PastRecords;
+use kernel::records::set_limits::{SetLimits, Withdrawal};
+use kernel::records::tenure::{Span, Tenure};
+
+use super::*;
+
+const GENESIS: Genesis = Genesis([7; 16]);
+
+/// A state with this number of sets of one key each.
+fn state_with(sets: u64, limits: SetLimits) -> State {
+    let mut state = State::default();
+    state.meta.cluster = ClusterId { id: "lab".into(), genesis: GENESIS };
+    state.meta.level = FeatureLevel::NEWEST;
+    state.validators.version = sets;
+    state.validators.sets = (1..=sets).map(|version| (version, vec![NodeId([9; 32])])).collect();
+    state.validators.limits = Some(limits);
+    state
+}
+
+/// A tenure of the greatest length, which differs from those of other versions.
+fn longest_tenure(version: u64) -> Tenure {
+    let span = Some(Span { first: (1 << 52) + version, last: u64::MAX });
+    Tenure { records: span, batches: span, rounds: span, times_ms: span, is_unknown: true }
+}
+
+#[test]
+fn the_largest_directories_fit_the_limit_of_released_nodes() {
+    let most_sets = VALIDATOR_KEYS as u64;
+    let most_tenures = most_sets / (1 + TENURE_KEYS as u64);
+    let withdrawal = Withdrawal { is_withdrawn: true, decided_ms: u64::MAX };
+
+    let upgraded = (1..most_sets).map(|version| (version, longest_tenure(0))).collect();
+    let all_used = (1..most_tenures).map(|version| (version, longest_tenure(version))).collect();
+    let all_withdrawn = (1..most_sets).map(|version| (version, withdrawal)).collect();
+    let states = [
+        state_with(most_sets, SetLimits { tenures: upgraded, ..SetLimits::default() }),
+        state_with(most_tenures, SetLimits { tenures: all_used, ..SetLimits::default() }),
+        state_with(most_sets, SetLimits { withdrawals: all_withdrawn, ..SetLimits::default() }),
+    ];
+
+    for mut state in states {
+        let numbers = (0..RECORD_RANGES as u64).map(|range| 1_000_000_000 + 2 * range);
+        let sealed = numbers.map(|number| (Genesis([1; 16]), number..=number)).collect();
+        state.validators.past = Some(PastRecords { sealed, ..PastRecords::default() });
+
+        // The envelope has the payload in base64, and a signature.
+        let payload = serde_json::to_vec(&Directory::of(&state, u64::MAX)).unwrap();
+        assert!(payload.len().div_ceil(3) * 4 + 1_000 < 4 << 20, "{} bytes", payload.len());
+    }
+}
+
+#[test]
+fn a_later_incarnation_learns_the_limits_from_a_directory() {
+    let tenures = [(1, Tenure::unknown(5, 2, 9)), (2, Tenure::unknown(5, 2, 9)), (3, Tenure::default())].into();
+    let withdrawals = [(2, Withdrawal { is_withdrawn: true, decided_ms: 8 })].into();
+    let limits = SetLimits { tenures, withdrawals };
+
+    let text = serde_json::to_string(&Directory::of(&state_with(4, limits.clone()), 0)).unwrap();
+    let directory: Directory = serde_json::from_str(&text).unwrap();
+    let sizes: Vec<usize> = directory.validators.sets.iter().map(|set| set.keys.len()).collect();
+    assert_eq!(sizes, [1, 0, 0, 1]);
+    assert_eq!(directory.record_facts().sets[0].limits, Some(limits));
+}
+
+#[test]
+fn a_directory_without_tenures_limits_its_ended_sets_to_its_records() {
+    let mut directory = Directory::of(&state_with(2, SetLimits::default()), 0);
+    directory.validators.tenures = None;
+    directory.validators.sealed = vec![RecordRange { genesis: GENESIS.to_string(), first: 1, last: 7 }];
+
+    let limits = directory.record_facts().sets.remove(0).limits.unwrap();
+    assert_eq!(limits.tenures, [(1, Tenure::unknown(7, 7, u64::MAX))].into());
+}
+
+#[test]
+fn a_set_is_named_by_its_version_and_an_optional_genesis() {
+    for text in ["3".to_owned(), format!("{GENESIS}:3")] {
+        assert_eq!(text.parse::<SetName>().unwrap().to_string(), text);
+    }
+    assert!(["", "-1", "one", "07:3", "3:"].iter().all(|text| text.parse::<SetName>().is_err()));
+}

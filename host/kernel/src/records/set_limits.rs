@@ -1,0 +1,253 @@
+//! What limits the trust in earlier sets of validators: their [`tenure`](super::tenure), and an admin's withdrawal.
+//!
+//! The present set's tenure grows with each seal, so it is in [`Meta`](crate::Meta). It moves here when the set ends.
+//! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use super::certificate::Certificate;
+use super::order::Batch;
+use super::record_set::RecordSet;
+use super::tenure::{ProofScope, Span, Tenure};
+use crate::operator::operate::Decision;
+use crate::{ChangeSubject, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, State};
+
+/// One version of the set of validators, in any incarnation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct SetId {
+    #[n(0)]
+    pub genesis: Genesis,
+    #[n(1)]
+    pub version: u64,
+}
+
+/// An admin's latest decision about a set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Withdrawal {
+    /// `false` once the withdrawal is undone.
+    #[n(0)]
+    pub is_withdrawn: bool,
+    /// Ms since 1970. After a restore, it shows whether a saved directory has a later decision.
+    #[n(1)]
+    pub decided_ms: u64,
+}
+
+/// The limits of the sets of one incarnation, by version. Stored from [`Feature::Tenures`] on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct SetLimits {
+    /// Only ended sets have one. It is also missing if a set's incarnation ended before that feature.
+    #[n(0)]
+    pub tenures: BTreeMap<u64, Tenure>,
+    #[n(1)]
+    pub withdrawals: BTreeMap<u64, Withdrawal>,
+}
+
+impl SetLimits {
+    /// When the set was withdrawn, ms since 1970; `None` if it is not.
+    pub fn withdrawn_ms(&self, version: u64) -> Option<u64> {
+        self.withdrawals.get(&version).filter(|it| it.is_withdrawn).map(|it| it.decided_ms)
+    }
+
+    /// Whether no proof of the set is valid. Without its keys, even verifiers that know no tenures refuse it.
+    pub fn hides_keys(&self, version: u64) -> bool {
+        self.withdrawn_ms(version).is_some() || self.tenures.get(&version).is_some_and(Tenure::is_empty)
+    }
+
+    /// The tenures that a directory lists, each with its versions. All sets from before an upgrade share one.
+    pub fn published_tenures(&self) -> Vec<(Span, Tenure)> {
+        let mut published: Vec<(Span, Tenure)> = Vec::new();
+        for (&version, tenure) in self.tenures.iter().filter(|(_, tenure)| !tenure.is_empty()) {
+            match published.last_mut() {
+                Some((versions, last)) if last == tenure && versions.last + 1 == version => versions.last = version,
+                Some(_) | None => published.push((Span::of(version), *tenure)),
+            }
+        }
+        published
+    }
+
+    /// Drops what `known` has already. A known tenure stays, and of two decisions the later one applies.
+    pub(super) fn retain_new(&mut self, known: &Self) {
+        self.tenures.retain(|version, _| !known.tenures.contains_key(version));
+        self.withdrawals
+            .retain(|version, new| known.withdrawals.get(version).is_none_or(|old| old.decided_ms < new.decided_ms));
+    }
+
+    pub(super) fn extend(&mut self, new: Self) {
+        self.tenures.extend(new.tenures);
+        self.withdrawals.extend(new.withdrawals);
+    }
+
+    /// The records that the withdrawn sets can have sealed.
+    fn withdrawn_spans(&self) -> impl Iterator<Item = Span> {
+        let versions = self.withdrawals.iter().filter(|(_, it)| it.is_withdrawn).map(|(version, _)| version);
+        versions.filter_map(|version| self.tenures.get(version).unwrap_or(&Tenure::UNLIMITED).records)
+    }
+}
+
+impl State {
+    /// Adds a sealed proof to the tenure of the present set.
+    pub(crate) fn extend_tenure(&mut self, proof: &ProofScope<'_>) {
+        if self.has(Feature::Tenures) {
+            self.meta.tenure.get_or_insert_default().add(proof);
+        }
+    }
+
+    /// Stores the tenure of the present set, which is about to end.
+    pub(super) fn end_tenure(&mut self) {
+        let version = self.validators.version;
+        if version == 0 || !self.has(Feature::Tenures) {
+            return;
+        }
+
+        // The set may have sealed more in the history that the cluster has lost.
+        let noted = self.meta.tenure.take().unwrap_or_default();
+        let tenure = if self.has_lost_history() { Tenure::UNLIMITED } else { noted };
+        self.validators.limits.get_or_insert_default().tenures.insert(version, tenure);
+    }
+
+    /// A quorum of the present set has proved a lost batch. If its set has ended since, that tenure is too short.
+    pub(crate) fn lift_tenure(&mut self, lost: &Certificate, fx: &mut Effects) {
+        let limits = self.validators.limits.as_mut();
+        if let Some(tenure) = limits.and_then(|limits| limits.tenures.get_mut(&lost.attestation.set_version)) {
+            *tenure = Tenure::UNLIMITED;
+            self.publish_keys(fx);
+        }
+    }
+
+    /// When the cluster reaches [`Feature::Tenures`], limits all its sets to the numbers that are sealed by now.
+    pub(crate) fn begin_tenures(&mut self, from: FeatureLevel, fx: &mut Effects) {
+        if from.has(Feature::Tenures) || !self.has(Feature::Tenures) || self.validators.version == 0 {
+            return;
+        }
+
+        self.meta.tenure = Some(self.unknown_tenure());
+        self.validators.limits = Some(self.unknown_limits());
+        self.publish_keys(fx);
+    }
+
+    /// The limits of the ended sets of a state that has noted no tenures.
+    pub(super) fn unknown_limits(&self) -> SetLimits {
+        let tenure = self.unknown_tenure();
+        let ended = self.validators.sets.iter().filter(|(version, _)| *version < self.validators.version);
+        SetLimits { tenures: ended.map(|(version, _)| (*version, tenure)).collect(), ..SetLimits::default() }
+    }
+
+    fn unknown_tenure(&self) -> Tenure {
+        if self.has_lost_history() {
+            return Tenure::UNLIMITED;
+        }
+
+        // The newest batches may still be open.
+        let mut last_record = self.meta.records.sequence;
+        let mut last_batch = self.meta.records.batch;
+        while let Some(open) = self.batches.get(&last_batch).filter(|batch| batch.sealed.is_none()) {
+            last_record = open.first_sequence - 1;
+            last_batch -= 1;
+        }
+        Tenure::unknown(last_record, last_batch, self.meta.statement.map_or(0, |last| last.round.0))
+    }
+
+    /// Stores the validators after a change of tenures or withdrawals, and makes all nodes fetch the directory.
+    pub(super) fn publish_keys(&mut self, fx: &mut Effects) {
+        if self.has(Feature::Tenures) {
+            self.meta.keys_changed_at = Some(fx.index);
+        }
+        self.store_validators(fx);
+    }
+
+    /// Whether an admin has withdrawn the set that sealed a batch.
+    pub fn is_withdrawn(&self, batch: &Batch) -> bool {
+        let limits = self.validators.limits.as_ref();
+        limits.zip(batch.sealed.as_ref()).is_some_and(|(limits, seal)| limits.withdrawn_ms(seal.set_version).is_some())
+    }
+
+    /// The records that the withdrawn sets of all incarnations can have sealed.
+    pub(super) fn withdrawn_tenures(&self) -> RecordSet {
+        let earlier = self.validators.earlier.iter().flatten().map(|it| (it.genesis, &it.limits));
+        let mut records = RecordSet::default();
+        for (genesis, limits) in earlier.chain([(self.meta.cluster.genesis, &self.validators.limits)]) {
+            for span in limits.iter().flat_map(SetLimits::withdrawn_spans) {
+                records.insert(genesis, span.numbers());
+            }
+        }
+        records
+    }
+
+    /// Withdraws sets, or undoes that. Nothing changes if one of them is refused.
+    pub(crate) fn withdraw_sets(
+        &mut self,
+        sets: &[SetId],
+        is_withdrawn: bool,
+        decision: Decision<'_>,
+        fx: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        sets.iter().try_for_each(|set| self.check_withdrawal(*set, is_withdrawn))?;
+
+        let mut count = 0;
+        for set in sets {
+            if self.store_withdrawal(*set, is_withdrawn) {
+                let subject = ChangeSubject::SetWithdrawal { set: *set, is_withdrawn };
+                decision.log_change(subject, String::new(), String::new(), fx);
+                count += 1;
+            }
+        }
+
+        if count > 0 {
+            self.publish_keys(fx);
+        }
+        Ok(Reply::Changed { count })
+    }
+
+    fn check_withdrawal(&self, set: SetId, is_withdrawn: bool) -> Result<(), Rejection> {
+        let is_present = set == SetId { genesis: self.meta.cluster.genesis, version: self.validators.version };
+        let why = match self.find_set(set) {
+            None => "the cluster knows no such set",
+            Some(_) if is_present => "it is the present one; first add or remove a validator",
+            Some((keys, Some(limits))) if !is_withdrawn && lacks_keys(set.version, keys, limits) => {
+                "a restore has lost its keys; first import a keys file from before the withdrawal"
+            }
+            Some(_) => return Ok(()),
+        };
+        Err(Rejection::Malformed { what: format!("the set {}: {why}", set.version) })
+    }
+
+    fn find_set(&self, set: SetId) -> Option<(&[NodeId], Option<&SetLimits>)> {
+        let (sets, limits) = match self.validators.earlier_of(set.genesis) {
+            Some(earlier) => (&earlier.sets, &earlier.limits),
+            None if set.genesis == self.meta.cluster.genesis => (&self.validators.sets, &self.validators.limits),
+            None => return None,
+        };
+        let (_, keys) = sets.iter().find(|(version, _)| *version == set.version)?;
+        Some((keys, limits.as_ref()))
+    }
+
+    /// Returns whether the decision changes anything.
+    fn store_withdrawal(&mut self, set: SetId, is_withdrawn: bool) -> bool {
+        let now_ms = self.meta.stamp_ms;
+        let limits = match self.validators.earlier.iter_mut().flatten().find(|it| it.genesis == set.genesis) {
+            Some(earlier) => &mut earlier.limits,
+            None => &mut self.validators.limits,
+        };
+
+        let before = limits.as_ref().and_then(|limits| limits.withdrawals.get(&set.version)).copied();
+        if before.is_some_and(|before| before.is_withdrawn) == is_withdrawn {
+            return false;
+        }
+
+        // The new decision must be the later one, even if the cluster's time was set back.
+        let decided_ms = before.map_or(now_ms, |before| now_ms.max(before.decided_ms.saturating_add(1)));
+        limits.get_or_insert_default().withdrawals.insert(set.version, Withdrawal { is_withdrawn, decided_ms });
+        true
+    }
+}
+
+/// Whether the cluster knows a set only from a directory in which it was withdrawn.
+pub(super) fn lacks_keys(version: u64, keys: &[NodeId], limits: &SetLimits) -> bool {
+    let has_sealed_nothing = limits.tenures.get(&version).is_some_and(Tenure::is_empty);
+    keys.is_empty() && limits.withdrawn_ms(version).is_some() && !has_sealed_nothing
+}
