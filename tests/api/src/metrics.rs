@@ -334,6 +334,7 @@ async fn a_validator_exports_its_own_metrics() {
     let own = Validator { node: key(1).id(), name: "a".into(), address: "a:1".into(), has_connected: true };
     signer.apply_setup(SigningSetup {
         active_policy: None,
+        keys_changed_at: kernel::LogIndex(0),
         validators: Validators { version: 1, set: vec![own], ..Validators::default() },
         quorum: 1,
         collect_timeout_ms: 1_000,

@@ -38,6 +38,9 @@ pub struct SetEntry {
     /// When an admin withdrew the set, ms since 1970; absent if it is not withdrawn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub withdrawn_ms: Option<u64>,
+    /// When an admin undid its withdrawal, ms since 1970. After a restore, this outweighs an older directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reinstated_ms: Option<u64>,
 }
 
 /// The tenure of one ended set, or the common bounds of several whose tenures are unknown.
@@ -124,8 +127,10 @@ pub(super) fn set_entries(sets: &[(u64, Vec<NodeId>)], limits: Option<&SetLimits
     for (version, keys) in sets {
         let hides_keys = limits.is_some_and(|limits| limits.hides_keys(*version));
         let keys = if hides_keys { Vec::new() } else { keys.iter().map(ToString::to_string).collect() };
-        let withdrawn_ms = limits.and_then(|limits| limits.withdrawn_ms(*version));
-        entries.push(SetEntry { version: *version, keys, withdrawn_ms });
+        let decision = limits.and_then(|limits| limits.withdrawals.get(version));
+        let withdrawn_ms = decision.filter(|it| it.is_withdrawn).map(|it| it.decided_ms);
+        let reinstated_ms = decision.filter(|it| !it.is_withdrawn).map(|it| it.decided_ms);
+        entries.push(SetEntry { version: *version, keys, withdrawn_ms, reinstated_ms });
     }
     entries
 }
@@ -157,7 +162,8 @@ impl FromStr for SetName {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str = "expected the version of a set, such as 3, or GENESIS:3 for one from before a restore";
+        const EXPECTED: &str =
+            "expected a set as `pingward validators sets` names it: 3, or GENESIS:3 with all 32 digits";
         let (genesis, version) = match text.split_once(':') {
             Some((genesis, version)) => (Some(parse_genesis(genesis).ok_or(EXPECTED)?), version),
             None => (None, text),
@@ -338,8 +344,8 @@ impl Directory {
             if let Some(tenure) = set.tenure.or(bound).filter(|_| set.status == SetStatus::Ended) {
                 limits.tenures.insert(version, tenure);
             }
-            if let Some(decided_ms) = set.entry.withdrawn_ms {
-                limits.withdrawals.insert(version, Withdrawal { is_withdrawn: true, decided_ms });
+            if let Some(decided_ms) = set.entry.withdrawn_ms.or(set.entry.reinstated_ms) {
+                limits.withdrawals.insert(version, Withdrawal { is_withdrawn: set.is_withdrawn(), decided_ms });
             }
         }
         Some(EarlierSets { genesis, sets, limits: Some(limits) })

@@ -29,15 +29,16 @@ fn longest_tenure(version: u64) -> Tenure {
 fn the_largest_directories_fit_the_limit_of_released_nodes() {
     let most_sets = VALIDATOR_KEYS as u64;
     let most_tenures = most_sets / (1 + TENURE_KEYS as u64);
-    let withdrawal = Withdrawal { is_withdrawn: true, decided_ms: u64::MAX };
+    let decided_ms = 9_999_999_999_999;
 
     let upgraded = (1..most_sets).map(|version| (version, longest_tenure(0))).collect();
     let all_used = (1..most_tenures).map(|version| (version, longest_tenure(version))).collect();
-    let all_withdrawn = (1..most_sets).map(|version| (version, withdrawal)).collect();
+    let decided =
+        (1..most_sets).map(|version| (version, Withdrawal { is_withdrawn: version % 2 == 0, decided_ms })).collect();
     let states = [
         state_with(most_sets, SetLimits { tenures: upgraded, ..SetLimits::default() }),
         state_with(most_tenures, SetLimits { tenures: all_used, ..SetLimits::default() }),
-        state_with(most_sets, SetLimits { withdrawals: all_withdrawn, ..SetLimits::default() }),
+        state_with(most_sets, SetLimits { withdrawals: decided, ..SetLimits::default() }),
     ];
 
     for mut state in states {
@@ -54,7 +55,8 @@ fn the_largest_directories_fit_the_limit_of_released_nodes() {
 #[test]
 fn a_later_incarnation_learns_the_limits_from_a_directory() {
     let tenures = [(1, Tenure::unknown(5, 2, 9)), (2, Tenure::unknown(5, 2, 9)), (3, Tenure::default())].into();
-    let withdrawals = [(2, Withdrawal { is_withdrawn: true, decided_ms: 8 })].into();
+    let withdrawals =
+        (1..=3).map(|version| (version, Withdrawal { is_withdrawn: version > 1, decided_ms: 8 })).collect();
     let limits = SetLimits { tenures, withdrawals };
 
     let text = serde_json::to_string(&Directory::of(&state_with(4, limits.clone()), 0)).unwrap();

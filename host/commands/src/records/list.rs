@@ -96,7 +96,7 @@ impl List {
 
         if self.source.output().output == Format::Table {
             if missing == Some(MissingRecords::Deleted) {
-                note("records that the cluster has deleted or given up are left out; an export may have them");
+                note("records that the cluster has deleted or given up are left out; an earlier export may have them");
             } else if complete == Some(false) {
                 note("records may be missing here, because this node does not have all; a validator may have more");
             }

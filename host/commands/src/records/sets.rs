@@ -170,8 +170,8 @@ fn earlier_set(directory: &Directory, name: SetName) -> Result<KnownSet<'_>, Fai
     match directory.known_sets().find(|set| set.name == name) {
         None => Err(Failure::new(format!("there is no set {name} of validators"), LIST_HINT)),
         Some(set) if set.status == SetStatus::Present => Err(Failure::new(
-            format!("the set {name} is the present one, which cannot be withdrawn"),
-            "first end it with `pingward validators add` or `pingward validators remove`",
+            format!("the set {name} is the present one, which is never withdrawn"),
+            "to withdraw it, first end it with `pingward validators add` or `pingward validators remove`",
         )),
         Some(set) => Ok(set),
     }

@@ -50,17 +50,43 @@ pub struct Holdings {
 }
 
 impl Holdings {
-    /// The stored records that count as copies. `withdrawn` is the result of [`reported_withdrawn`].
-    pub fn copies(&self, withdrawn: &RecordSet) -> RecordSet {
-        self.stored.clone().without(self.withdrawn.as_ref().unwrap_or(withdrawn))
+    /// The stored records that count as copies.
+    pub fn copies(&self, claims: &WithdrawnClaims) -> RecordSet {
+        self.stored.clone().without(self.withdrawn.as_ref().unwrap_or(&claims.confirmed))
     }
 }
 
-/// The records that any of these nodes keeps for a withdrawn set. Only certificates show which those are, because tenures
-/// can overlap or be unknown. A node's word counts only within `tenures`, those of the withdrawn sets.
-pub fn reported_withdrawn<'a>(reports: impl IntoIterator<Item = &'a Holdings>, tenures: &RecordSet) -> RecordSet {
-    let reported = reports.into_iter().filter_map(|holdings| holdings.withdrawn.as_ref());
-    reported.fold(RecordSet::default(), RecordSet::union).intersection(tenures)
+/// The records that nodes say they keep for withdrawn sets. Only certificates show which those are, because tenures can
+/// overlap or be unknown.
+#[derive(Clone, Debug, Default)]
+pub struct WithdrawnClaims {
+    /// Named by any node. That excuses a record which nobody stores.
+    pub named: RecordSet,
+    /// Named by enough nodes that one is honest. That outweighs the copies of a node which cannot tell them apart.
+    pub confirmed: RecordSet,
+}
+
+impl WithdrawnClaims {
+    /// Counts the reports from a set of this many validators. They count only within `tenures`, those of the withdrawn sets.
+    pub fn of<'a>(reports: impl IntoIterator<Item = &'a Holdings>, validators: usize, tenures: &RecordSet) -> Self {
+        let claims = reports.into_iter().filter_map(|holdings| holdings.withdrawn.clone());
+        let claims: Vec<RecordSet> = claims.map(|claim| claim.intersection(tenures)).collect();
+        Self { named: in_at_least(1, claims.clone()), confirmed: in_at_least(validators / 3 + 1, claims) }
+    }
+}
+
+/// The records that at least `count` of the sets have; none if `count` is 0.
+fn in_at_least(count: usize, sets: impl IntoIterator<Item = RecordSet>) -> RecordSet {
+    // Entry i has the records that more than i sets have.
+    let mut more_than = vec![RecordSet::default(); count];
+    for mut carried in sets {
+        for level in &mut more_than {
+            let again = carried.clone().intersection(level);
+            *level = carried.union(level);
+            carried = again;
+        }
+    }
+    more_than.pop().unwrap_or_default()
 }
 
 /// What a super has received on a validator's latest stream.
@@ -113,7 +139,7 @@ impl Copies {
         // A validator that is added after a restore may bring the records of earlier incarnations.
         let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
         let holdings = state.validators.set.iter().filter_map(|row| reports.get(&row.node)?.holdings.as_ref());
-        let withdrawn = reported_withdrawn(holdings, &state.withdrawn_tenures());
+        let withdrawn = WithdrawnClaims::of(holdings, state.validators.set.len(), &state.withdrawn_tenures());
 
         let mut validators = BTreeMap::new();
         for row in &state.validators.set {
@@ -131,7 +157,7 @@ impl Copies {
         let mut copies = Self {
             sealed: state.sealed_records().union(&earlier),
             given_up: state.given_up_records(),
-            withdrawn,
+            withdrawn: withdrawn.named,
             validators,
         };
         for copy in copies.validators.values_mut() {
@@ -173,20 +199,12 @@ impl Copies {
     /// The records with at least one copy but fewer than [`Self::wanted`], which a validator lacks within its limits. A
     /// validator counts as a copy while it is unknown what it has.
     pub fn scarce(&self) -> RecordSet {
-        // Entry i has the records for which more than i validators count.
-        let mut more_than = vec![RecordSet::default(); self.wanted()];
-        for copy in self.validators.values() {
-            let mut carried = if copy.is_unknown { self.sealed.clone() } else { copy.stored.clone() };
-            for level in &mut more_than {
-                let again = carried.clone().intersection(level);
-                *level = carried.union(level);
-                carried = again;
-            }
-        }
+        let counted = self.validators.values().map(|copy| if copy.is_unknown { &self.sealed } else { &copy.stored });
+        let safe = in_at_least(self.wanted(), counted.cloned());
 
         let known = self.validators.values().filter(|copy| !copy.is_unknown);
         let missing = known.fold(RecordSet::default(), |all, copy| all.union(&self.missing_on(copy)));
-        self.stored().intersection(&missing).without(&more_than.pop().unwrap_or_default())
+        self.stored().intersection(&missing).without(&safe)
     }
 
     /// The records that this validator has, or may have, and no other connected one stores.
@@ -235,14 +253,14 @@ impl Copies {
 }
 
 impl ValidatorCopy {
-    fn of(state: &State, node: NodeId, report: &StorageReport, withdrawn: &RecordSet, now_ms: u64) -> Self {
+    fn of(state: &State, node: NodeId, report: &StorageReport, withdrawn: &WithdrawnClaims, now_ms: u64) -> Self {
         let genesis = state.meta.cluster.genesis;
         let is_connected = report.is_connected;
         let Some(mut holdings) = report.holdings.clone() else {
             // An earlier release tells only whether it has caught up with the current incarnation.
             let last = if report.stored_to >= report.connected_at { state.meta.records.sequence } else { 0 };
             return Self {
-                stored: RecordSet::of(genesis, 1..=last).without(withdrawn),
+                stored: RecordSet::of(genesis, 1..=last).without(&withdrawn.confirmed),
                 is_unknown: true,
                 is_connected,
                 ..Self::default()

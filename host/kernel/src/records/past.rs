@@ -245,6 +245,7 @@ impl State {
         // Validators with limits give up records all the time, which is no change of their set.
         let only_gives_up = facts.past.supers.is_empty() && facts.past.sealed.is_empty();
         let changes_sets = !facts.sets.is_empty();
+        facts.sets.iter().for_each(|new| self.log_learned_withdrawals(new, fx));
         self.validators.add_facts(facts);
         if changes_sets {
             self.publish_keys(fx);
@@ -257,14 +258,21 @@ impl State {
     }
 
     /// An admin vouches for sets that no known super has signed. A set can make any record valid, so the change log
-    /// names that admin.
+    /// names that admin. Known sets get no tenure from it, because a wrong one would void real proofs for ever.
     pub(crate) fn import_sets(
         &mut self,
         sets: &[EarlierSets],
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        let Some(facts) = self.new_record_facts(RecordFacts { sets: sets.to_vec(), ..RecordFacts::default() }) else {
+        let mut sets = sets.to_vec();
+        for new in &mut sets {
+            if let Some((limits, known)) = new.limits.as_mut().zip(self.validators.earlier_of(new.genesis)) {
+                known.sets.iter().for_each(|(version, _)| _ = limits.tenures.remove(version));
+            }
+        }
+
+        let Some(facts) = self.new_record_facts(RecordFacts { sets, ..RecordFacts::default() }) else {
             return Ok(Reply::Changed { count: 0 });
         };
         self.add_record_facts(&facts, fx)?;

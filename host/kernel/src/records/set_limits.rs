@@ -12,10 +12,11 @@ use minicbor::{Decode, Encode};
 
 use super::certificate::Certificate;
 use super::order::Batch;
+use super::past::EarlierSets;
 use super::record_set::RecordSet;
 use super::tenure::{ProofScope, Span, Tenure};
 use crate::operator::operate::Decision;
-use crate::{ChangeSubject, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, State};
+use crate::{ChangeLogEntry, ChangeSubject, Effects, Feature, FeatureLevel, Genesis, NodeId, Rejection, Reply, State};
 
 /// One version of the set of validators, in any incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -59,9 +60,14 @@ impl SetLimits {
     }
 
     /// The tenures that a directory lists, each with its versions. All sets from before an upgrade share one.
+    ///
+    /// An empty tenure needs no entry, unless its set is withdrawn: a restore could then not tell why it has no keys.
     pub fn published_tenures(&self) -> Vec<(Span, Tenure)> {
         let mut published: Vec<(Span, Tenure)> = Vec::new();
-        for (&version, tenure) in self.tenures.iter().filter(|(_, tenure)| !tenure.is_empty()) {
+        for (&version, tenure) in &self.tenures {
+            if tenure.is_empty() && self.withdrawn_ms(version).is_none() {
+                continue;
+            }
             match published.last_mut() {
                 Some((versions, last)) if last == tenure && versions.last + 1 == version => versions.last = version,
                 Some(_) | None => published.push((Span::of(version), *tenure)),
@@ -104,9 +110,9 @@ impl State {
             return;
         }
 
-        // The set may have sealed more in the history that the cluster has lost.
+        // The set may have sealed more in the history that the cluster has lost. One validator's word would not do here.
         let noted = self.meta.tenure.take().unwrap_or_default();
-        let tenure = if self.has_lost_history() { Tenure::UNLIMITED } else { noted };
+        let tenure = if self.has_lost_records() { Tenure::UNLIMITED } else { noted };
         self.validators.limits.get_or_insert_default().tenures.insert(version, tenure);
     }
 
@@ -138,7 +144,7 @@ impl State {
     }
 
     fn unknown_tenure(&self) -> Tenure {
-        if self.has_lost_history() {
+        if self.has_lost_records() {
             return Tenure::UNLIMITED;
         }
 
@@ -203,17 +209,32 @@ impl State {
         Ok(Reply::Changed { count })
     }
 
+    /// Logs the decisions that a saved directory brings back after a restore, which may have lost their first lines.
+    pub(super) fn log_learned_withdrawals(&self, new: &EarlierSets, fx: &mut Effects) {
+        let known = self.validators.earlier_of(new.genesis).and_then(|known| known.limits.as_ref());
+        for (&version, &Withdrawal { is_withdrawn, .. }) in new.limits.iter().flat_map(|limits| &limits.withdrawals) {
+            if known.is_some_and(|known| known.withdrawn_ms(version).is_some()) != is_withdrawn {
+                let subject =
+                    ChangeSubject::SetWithdrawal { set: SetId { genesis: new.genesis, version }, is_withdrawn };
+                let change = ChangeLogEntry::new(subject, String::new(), String::new());
+                fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
+            }
+        }
+    }
+
     fn check_withdrawal(&self, set: SetId, is_withdrawn: bool) -> Result<(), Rejection> {
         let is_present = set == SetId { genesis: self.meta.cluster.genesis, version: self.validators.version };
         let why = match self.find_set(set) {
             None => "the cluster knows no such set",
             Some(_) if is_present => "it is the present one; first add or remove a validator",
             Some((keys, Some(limits))) if !is_withdrawn && lacks_keys(set.version, keys, limits) => {
-                "a restore has lost its keys; first import a keys file from before the withdrawal"
+                "a restore has lost its keys; first run `pingward record import --keys FILE` with keys from before the withdrawal"
             }
             Some(_) => return Ok(()),
         };
-        Err(Rejection::Malformed { what: format!("the set {}: {why}", set.version) })
+        let genesis =
+            if set.genesis == self.meta.cluster.genesis { String::new() } else { format!("{}:", set.genesis) };
+        Err(Rejection::Malformed { what: format!("the set {genesis}{}: {why}", set.version) })
     }
 
     fn find_set(&self, set: SetId) -> Option<(&[NodeId], Option<&SetLimits>)> {

@@ -256,7 +256,7 @@ impl Startup<'_> {
             sync: self.sync.clone(),
             folder: self.folder.map(Path::to_path_buf),
             supers: self.supers.clone(),
-            stale: self.directory_cache.stale(),
+            directory_cache: self.directory_cache.clone(),
             view: self.view.clone(),
             handshake_lock: Arc::default(),
         };

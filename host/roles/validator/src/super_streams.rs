@@ -13,11 +13,11 @@ use kernel::{ClusterId, NodeId};
 use local::retry::RetryDelay;
 use net::call::CallError;
 use net::dial::{Dialer, host_port};
-use net::directory_cache::Supers;
+use net::directory_cache::{DirectoryCache, Supers};
 use parking_lot::Mutex;
 use records::sync::RecordSync;
 use store::StoreError;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -112,8 +112,8 @@ pub struct SuperStreams {
     pub folder: Option<PathBuf>,
     /// The supers to connect to.
     pub supers: Supers,
-    /// Notified if the directory may be outdated.
-    pub stale: Arc<Notify>,
+    /// Is told when the directory may be outdated.
+    pub directory_cache: DirectoryCache,
     /// The validator's status.
     pub view: watch::Sender<ValidatorView>,
     /// Allows one handshake at a time, because the first welcome decides which attempts a validator with a new signature
@@ -148,7 +148,7 @@ impl SuperStreams {
                 () = stop.cancelled() => return,
                 // The leader may be a super that has joined since the directory was fetched.
                 () = sleep(LEADER_SEARCH_INTERVAL) => if self.view.borrow().leader.is_none() {
-                    self.stale.notify_one();
+                    self.directory_cache.stale().notify_one();
                 },
                 changed = supers.changed() => if changed.is_err() {
                     stop.cancelled().await;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::directory::{Directory, DirectoryError, parse_genesis, same_cluster_id};
@@ -12,7 +13,7 @@ use config::PeerAddress;
 use futures_util::TryFutureExt as _;
 use futures_util::future::{BoxFuture, join_all};
 use kernel::base::limits::ANCESTORS;
-use kernel::{ClusterId, Genesis, NodeId};
+use kernel::{ClusterId, Genesis, LogIndex, NodeId};
 use local::files::{replace_file, warn_unreadable};
 use local::retry::RetryDelay;
 use tokio::sync::{Notify, watch};
@@ -64,6 +65,8 @@ struct Inner {
     envelope: watch::Sender<Vec<u8>>,
     /// Notified when the directory is outdated.
     stale: Arc<Notify>,
+    /// The least version that the latest announcement of a super asks for.
+    required: AtomicU64,
 }
 
 impl DirectoryCache {
@@ -98,6 +101,7 @@ impl DirectoryCache {
             current: watch::Sender::new(current.map(Arc::new)),
             envelope: watch::Sender::new(envelope),
             stale: Arc::new(Notify::new()),
+            required: AtomicU64::new(0),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -124,6 +128,18 @@ impl DirectoryCache {
     /// Triggers a refresh when it is notified. Callers notify it if the directory is outdated.
     pub fn stale(&self) -> Arc<Notify> {
         Arc::clone(&self.inner.stale)
+    }
+
+    /// Refreshes the directory until it includes this log entry. One fetch may not do, because a super can lag.
+    pub fn require(&self, index: LogIndex) {
+        self.inner.required.store(index.0, Ordering::Relaxed);
+        if self.lacks_required() {
+            self.inner.stale.notify_one();
+        }
+    }
+
+    fn lacks_required(&self) -> bool {
+        self.inner.current.borrow().as_ref().map_or(0, |it| it.version) < self.inner.required.load(Ordering::Relaxed)
     }
 
     /// Fetches the directory from one node, checks it and stores it.
@@ -281,15 +297,23 @@ impl DirectoryCache {
                 }
 
                 let mut retry = RetryDelay::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+                let mut lagging_answers: usize = 0;
                 loop {
-                    let current = supers.borrow().clone();
+                    let mut current = supers.borrow().clone();
+                    let first = lagging_answers.checked_rem(current.len()).unwrap_or(0);
+                    current.rotate_left(first);
                     let mut result = self.fetch_from_any(&current).await;
                     if result.is_err() && !bootstrap.is_empty() {
                         result = self.fetch_from_any(&bootstrap).await;
                     }
                     match result {
+                        Ok(_) if self.lacks_required() => {
+                            lagging_answers += 1;
+                            sleep(retry.after_failure()).await;
+                        }
                         Ok(_) => {
                             retry.reset();
+                            lagging_answers = 0;
                             // This wait limits the rate of fetches. A notification that arrives meanwhile triggers the
                             // next fetch after it.
                             sleep(FIRST_RETRY_DELAY).await;

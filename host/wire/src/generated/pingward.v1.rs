@@ -3138,6 +3138,9 @@ pub mod to_validator {
         /// The digest of the active one; empty if there is none, and before release 0.12.0.
         #[prost(bytes = "vec", tag = "6")]
         pub active_policy: ::prost::alloc::vec::Vec<u8>,
+        /// The validator needs a directory of at least this version, for its tenures and withdrawals. 0 before feature level 14.
+        #[prost(uint64, tag = "7")]
+        pub keys_changed_at: u64,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Policy {

@@ -147,6 +147,8 @@ pub struct SigningSetup {
     pub policies: BTreeSet<Digest>,
     /// The active one; `None` if there is none, and from an earlier release.
     pub active_policy: Option<Digest>,
+    /// The last change of sets, tenures or withdrawals; 0 if the cluster notes none.
+    pub keys_changed_at: LogIndex,
 }
 
 fn read_lost(last_batch: u64, open: Option<Vec<u8>>) -> Result<LostAttempts, Malformed> {
@@ -261,6 +263,7 @@ pub fn write_super_message(from: &ToValidator) -> pb::ToValidator {
             limits: encode(&set.limits),
             policies: set.policies.iter().map(|digest| digest.0.to_vec()).collect(),
             active_policy: set.active_policy.map(|digest| digest.0.to_vec()).unwrap_or_default(),
+            keys_changed_at: set.keys_changed_at.0,
         }),
         ToValidator::Policy { digest, component, config, wasi_answers } => What::Policy(Policy {
             digest: digest.0.to_vec(),
@@ -305,6 +308,7 @@ pub fn read_super_message(from: pb::ToValidator) -> Result<ToValidator, Malforme
             limits: decode(&set.limits, "limits that cannot be read")?,
             policies: set.policies.iter().map(|bytes| read_digest(bytes)).collect::<Result<_, _>>()?,
             active_policy: (!set.active_policy.is_empty()).then(|| read_digest(&set.active_policy)).transpose()?,
+            keys_changed_at: LogIndex(set.keys_changed_at),
         })),
         What::Policy(policy) if !policy.component_digest.is_empty() => ToValidator::LargePolicy {
             digest: read_digest(&policy.digest)?,

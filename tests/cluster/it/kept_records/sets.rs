@@ -46,7 +46,7 @@ fn the_first_validator_cannot_plant_a_record() {
     }
 
     let valid = verify(&site, &export(&first), &[]);
-    assert!(valid.contains("1 record relies on the set 1 of 1 validator, which has ended\n"), "{valid}");
+    assert!(valid.contains("1 record relies on the set 1 (1 validator), which has ended\n"), "{valid}");
     let answer: Value = verify(&site, &trial.to_string(), &["--json"]).parse().unwrap();
     assert_eq!((&answer["earlier_sets"][0]["set"], &answer["earlier_sets"][0]["size"]), (&json!("1"), &json!(1)));
 
@@ -84,12 +84,12 @@ fn an_upgraded_cluster_refuses_a_planted_record_and_doctor_leads_to_the_withdraw
     assert!(advice.contains("pingward validators withdraw 1 2 3 --reason"), "{advice}");
     let valid = verify(&site, &second.run_ok(&words("record watch --once --json")), &[]);
     let relied: Vec<&str> = valid.lines().filter(|line| line.contains(" on the set ")).collect();
-    assert_eq!(relied, ["1 record relies on the set 1 of 1 validator, which has ended, and whose tenure is unknown"]);
+    assert_eq!(relied, ["1 record relies on the set 1 (1 validator), which has ended, and whose tenure is unknown"]);
 
     site.run_ok(&words("validators withdraw 2 3 --reason unused --yes"));
     assert!(verify(&site, &export(second), &[]).starts_with("valid: 3 records"));
     let replaced = forge_record(&last_line(&before), &[first], 1, 2);
-    assert!(verify(&site, &replaced, &[]).contains("it relies on the set 1 of 1 validator"));
+    assert!(verify(&site, &replaced, &[]).contains("it relies on the set 1 (1 validator)"));
 
     site.run_ok(&words("validators withdraw 1 --reason trial --yes"));
     assert!(refusal(&site, &replaced).contains("has withdrawn the set 1"));

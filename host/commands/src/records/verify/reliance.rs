@@ -40,7 +40,11 @@ impl Reliance {
                 _ if set.has_known_tenure() => "which has ended",
                 _ => "which has ended, and whose tenure is unknown",
             };
-            lines.push(format!("{subject} {verb} on the set {} of {size}, {state}", set.name));
+            lines.push(format!("{subject} {verb} on the set {} ({size}), {state}", set.name));
+        }
+
+        if !lines.is_empty() && keys.validators.tenures.is_none() {
+            lines.push("these keys list no tenures; save them from a super once all supers run 0.15.0 or later".into());
         }
         lines
     }

@@ -103,7 +103,7 @@ pub(in crate::records) fn sample_at(verdict: Verdict, index: u32, first_sequence
         version: 2,
         quorum: 3,
         set: Vec::new(),
-        sets: vec![SetEntry { version: 2, keys: keys.into(), withdrawn_ms: None }],
+        sets: vec![SetEntry { version: 2, keys: keys.into(), withdrawn_ms: None, reinstated_ms: None }],
         earlier: Vec::new(),
         ..ValidatorSet::default()
     };

@@ -31,9 +31,9 @@ pub(super) fn check(directory: &Directory) -> Option<Finding> {
         names.join(", ")
     );
     let hint = format!(
-        "on a validator, run `pingward record watch --once --json > all.jsonl`. Save `pingward validators keys > keys.json`; \
+        "on a validator, run `pingward record watch --once --json > all.jsonl`. On a super, save `pingward validators keys > keys.json`; \
          `pingward verify all.jsonl --keys keys.json` then names the sets that your records rely on. \
-         Leave those out of `{}`",
+         Leave those out of `{}`; for them, this warning stays",
         withdraw_command(&sets)
     );
     Some(Finding::warning("validators", detail, hint))

@@ -62,13 +62,16 @@ fn the_records_of_a_withdrawn_set_are_given_up_even_if_some_validators_cannot_te
     let mut world = sealed_world();
     add_validator(&mut world, 5).unwrap();
     let absent = StorageReport { is_connected: false, ..withholds(0) };
-    let reports = [withholds(2), stores(1..=6), absent, stores(3..=6), stores(3..=6)];
+    let reports = [withholds(2), stores(1..=6), absent, withholds(2), stores(3..=6)];
     assert!(count(&world, &reports).facts().past.given_up.is_empty(), "no set is withdrawn yet");
 
     world.operate("", Operation::WithdrawSets(vec![SetId { genesis: cluster().genesis, version: 4 }])).reply.unwrap();
     let copies = count(&world, &reports);
     assert_eq!((copies.facts().past.given_up, copies.lost(), copies.scarce()), (set(1..=2), set(NONE), set(NONE)));
     assert_eq!(copies.counts_of(&id(&key(5))), Some(ValidatorCounts { stored: 4, missing: 0 }));
+
+    // One validator's word does not outweigh the copies of the others.
+    assert!(count(&world, &[withholds(2), stores(1..=6)]).facts().past.given_up.is_empty());
 
     // Another validator has valid records with these numbers, so those of the first one are forged.
     let copies = count(&world, &[withholds(2), withholds(0)]);

@@ -77,6 +77,18 @@ fn a_set_that_has_sealed_lost_batches_gets_no_limit() {
 }
 
 #[test]
+fn a_report_without_a_certificate_widens_no_tenure() {
+    let mut old = old_state();
+    let certificate = later_certificate(&old);
+    assert!(!report(&mut old, None));
+    assert!(old.state.has_lost_history());
+    old.operate("", Operation::RemoveValidator(id(&key(4)))).reply.unwrap();
+
+    let tenure = old.state.validators.limits.as_ref().unwrap().tenures[&4];
+    assert!(tenure.check(&ProofScope::of_batch(&certificate)).is_err());
+}
+
+#[test]
 fn a_super_waits_for_a_quorum_of_the_validators_that_may_have_signed() {
     let mut old = old_state();
     for (connected, to_hear) in [(0, 0), (2, 2), (4, 3)] {

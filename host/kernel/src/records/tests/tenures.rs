@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::records::past::{EarlierSets, RecordFacts};
-use crate::records::set_limits::{SetId, SetLimits};
+use crate::records::set_limits::{SetId, SetLimits, Withdrawal};
 use crate::records::tenure::{Span, Tenure};
 use crate::{Feature, FeatureLevel, Genesis};
 
@@ -178,6 +178,22 @@ fn a_set_that_is_known_only_as_withdrawn_needs_its_keys_to_be_reinstated() {
     assert!(limits(&world).hides_keys(1));
     reinstate(&mut world, 1).unwrap();
     assert_eq!(world.state.validators.earlier_of(cluster().genesis).unwrap().sets[0], (1, vec![id(&key(1))]));
+}
+
+#[test]
+fn an_import_limits_no_known_set_and_logs_the_withdrawals_that_it_brings() {
+    let mut world = world(1, Settings::default());
+    let genesis = Genesis([9; 16]);
+    let mut sets = EarlierSets::new(genesis, vec![(1, vec![id(&key(8))]), (2, vec![id(&key(9))])]);
+    world.operate("", Operation::ImportSets(vec![sets.clone()])).reply.unwrap();
+
+    let withdrawals = [(2, Withdrawal { is_withdrawn: true, decided_ms: 1 })].into();
+    sets.limits = Some(SetLimits { tenures: [(1, Tenure::default())].into(), withdrawals });
+    let outcome = world.operate("", Operation::ImportSets(vec![sets]));
+
+    let limits = world.state.validators.earlier_of(genesis).unwrap().limits.as_ref().unwrap();
+    assert_eq!([1, 2].map(|version| limits.hides_keys(version)), [false, true]);
+    assert!(format!("{:?}", outcome.writes).contains("SetWithdrawal"));
 }
 
 #[test]

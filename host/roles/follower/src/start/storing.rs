@@ -264,12 +264,12 @@ async fn follow_validators(
     draining: CancellationToken,
 ) {
     loop {
-        let directory = directory_cache.directory().borrow().clone();
+        let known = directory_cache.directory().borrow().as_ref().map_or(0, |directory| directory.validators.version);
         let is_outdated = {
             let view = follower_view.borrow_and_update();
             has_no_validators.send_replace(view.leader.is_some() && !view.may_have_records);
-            let (set_version, index) = directory.map_or((0, 0), |it| (it.validators.version, it.version));
-            view.set_version > set_version || view.keys_changed_at.0 > index
+            directory_cache.require(view.keys_changed_at);
+            view.set_version > known
         };
 
         if is_outdated {

@@ -208,14 +208,15 @@ impl Stream<'_> {
     }
 
     async fn handle(&mut self, message: ToValidator) -> Result<(), StreamError> {
-        let SuperStreams { signer, sync, stale, .. } = self.streams;
+        let SuperStreams { signer, sync, directory_cache, .. } = self.streams;
         match message {
             ToValidator::Welcome { cluster, lost } => self.handle_welcome(cluster, lost).await?,
             ToValidator::Refused(rejection) => return Err(self.handle_refusal(rejection)),
             ToValidator::IsLeader(is_leader) => self.handle_leadership(is_leader),
             ToValidator::SigningSetup(setup) => {
                 // The leader sends the setup again when the validators or the supers have changed.
-                stale.notify_one();
+                directory_cache.require(setup.keys_changed_at);
+                directory_cache.stale().notify_one();
                 signer.apply_setup(*setup);
             }
             ToValidator::Policy { digest, component, config, wasi_answers } => {
@@ -282,7 +283,7 @@ impl Stream<'_> {
     fn handle_refusal(&self, rejection: RecordRejection) -> StreamError {
         // The cluster may have been restored from a backup. If so, a new directory shows it.
         if rejection.code == RejectionCode::WrongCluster {
-            self.streams.stale.notify_one();
+            self.streams.directory_cache.stale().notify_one();
         }
 
         let error = StreamError::Refused(rejection);

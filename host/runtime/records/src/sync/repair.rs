@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::join_all;
-use kernel::records::copies::{Holdings, reported_withdrawn};
+use kernel::records::copies::{Holdings, WithdrawnClaims};
 use kernel::records::record_set::RecordSet;
 use kernel::records::retention::deleted_by_all;
 use local::retry::RetryDelay;
@@ -115,7 +115,8 @@ impl RecordSync {
         let skipped_to = self.state.lock().skipped_to;
         let mut answers: Vec<_> =
             validators.iter().zip(join_all(validators.iter().map(|to| self.holdings_of(to))).await).collect();
-        let withdrawn = self.withdrawn_anywhere(answers.iter().filter_map(|(_, answer)| answer.as_ref().ok()));
+        let answered = answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        let withdrawn = self.withdrawn_anywhere(answered, validators.len());
         self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()), &withdrawn);
 
         // The directory from before its start does not show a validator what the others have sealed since.
@@ -148,14 +149,16 @@ impl RecordSync {
     }
 
     /// The records that this node or one of these validators keeps for a withdrawn set.
-    fn withdrawn_anywhere<'a>(&self, answers: impl Iterator<Item = &'a Holdings>) -> RecordSet {
+    fn withdrawn_anywhere<'a>(&self, answers: impl Iterator<Item = &'a Holdings>, asked: usize) -> WithdrawnClaims {
         let tenures = self.withdrawn_tenures();
+        let others = WithdrawnClaims::of(answers, asked, &tenures);
         // A store that cannot be read reports nothing. The task that reopens it logs the failure.
-        reported_withdrawn(answers, &tenures).union(&reported_withdrawn(&self.stores.holdings(), &tenures))
+        let own = WithdrawnClaims::of(&self.stores.holdings(), 1, &tenures).confirmed;
+        WithdrawnClaims { named: others.named.union(&own), confirmed: others.confirmed.union(&own) }
     }
 
     /// Remembers the holdings of the other validators; `None` for one that gave no answer.
-    fn note_offers<'a>(&self, answers: impl Iterator<Item = Option<&'a Holdings>>, withdrawn: &RecordSet) {
+    fn note_offers<'a>(&self, answers: impl Iterator<Item = Option<&'a Holdings>>, withdrawn: &WithdrawnClaims) {
         let unknown = Holdings::default();
         let mut offered = Holdings::default();
         let mut deleted = Vec::new();
@@ -172,7 +175,7 @@ impl RecordSync {
         let given_up = self.listed(|validators| &validators.given_up);
         let mut state = self.state.lock();
         state.returned = given_up.intersection(&offered.stored);
-        state.withdrawn = withdrawn.clone().without(&offered.stored);
+        state.withdrawn = withdrawn.named.clone().without(&offered.stored);
         state.offered = offered;
     }
 

@@ -13,11 +13,12 @@ use http::Method;
 use kernel::supers::restore::report::{EXAMPLES, PREVIOUS_FOLDER, Subject};
 
 /// What a restore can only guess without a previous data folder.
-const WITHOUT_FILES: [&str; 6] = [
+const WITHOUT_FILES: [&str; 7] = [
     "  the supers that were not kept, and all validators, named operators, invitations and join tokens",
     "may be lost too, because no files of a super showed what followed the backup:",
     "  payouts, returns and claims: the next payout would pay the points of a lost one again",
     "  expulsions and key replacements: the refused keys could connect again",
+    "  withdrawals of sets of validators, until a validator returns: new keys files would trust those sets again",
     "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
     "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];

@@ -117,6 +117,7 @@ impl ValidatorStream {
             limits: settings.policy_limits(),
             policies,
             active_policy,
+            keys_changed_at: state.meta.keys_changed_at.unwrap_or_default(),
         })))
     }
 
