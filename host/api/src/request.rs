@@ -419,7 +419,7 @@ pub struct AddValidator {
     pub node: String,
     /// gRPC address at which other validators and followers reach it, `host:port`.
     pub address: String,
-    /// Display name.
+    /// Display name. If it is empty, a validator of the set keeps its name.
     #[serde(default)]
     pub name: String,
     /// Reason for the change log, at most 200 characters.

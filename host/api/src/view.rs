@@ -140,8 +140,8 @@ pub use staging::{DryRunView, PolicyWarnings, Rehearsed, RemovedView, StagedView
 pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{
-    Alert, BackupStatus, Check, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus, RefusalView, Refusals,
-    RefusedNode, SigningPolicyView, Status, ValidatorStatus,
+    Alert, BackupStatus, Check, ClusterAlert, ClusterAlerts, ForgeryView, GroupStatus, OwnStatus, Ready, RecordsStatus,
+    RefusalView, Refusals, RefusedNode, SigningPolicyView, Status, ValidatorStatus,
 };
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;

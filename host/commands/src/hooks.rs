@@ -61,8 +61,9 @@ impl fmt::Display for Hook {
 pub fn start(config: &NotifyConfig, state: Option<&Path>) -> Notifier {
     let mut notifier = Notifier::new(config);
     for hook in Hook::all(config).into_iter().map(Arc::new) {
-        let extension = if matches!(*hook, Hook::Webhook(_)) { "webhook.json" } else { "command.json" };
-        notifier.add_hook(hook.to_string(), state.map(|file| file.with_extension(extension)), move |message| {
+        let kind = if matches!(*hook, Hook::Webhook(_)) { "webhook" } else { "command" };
+        let file = state.map(|file| file.with_extension(format!("{kind}.json")));
+        notifier.add_hook(kind, hook.to_string(), file, move |message| {
             let hook = Arc::clone(&hook);
             async move { hook.deliver(&message).await }
         });

@@ -144,7 +144,7 @@ groups:
           severity: warning
         annotations:
           summary: "The super {{ $labels.name }} does not answer the leader."
-          description: "Start it again. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\"); its key is {{ $labels.node }}."
+          description: "If it is down, start it. If it runs, `pingward doctor` there tests the network. If it is lost, replace it (in the manual: page \"operations\", section \"replace a super\"); its key is {{ $labels.node }}."
       - alert: PingwardSuperBehind
         expr: |-
           max by (cluster, name, node) (pingward_alerts{code="super_behind"}) > 0
@@ -305,8 +305,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The super {{ $labels.instance }} doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, or names do not resolve. These failures give no strike."
-          description: "`pingward status` on that super names the path. If the nodes are really down, run `pingward rounds accept`."
+          summary: "The super {{ $labels.instance }} doubts its own link: nodes on IPv4 or IPv6 fall silent together, many packets are lost, names do not resolve, or no validator reaches it. These failures give no strike."
+          description: "`pingward status` names the path. If the nodes are really down, run `pingward rounds accept`."
       - alert: PingwardMembersRefused
         expr: |-
           max by (cluster, about) (pingward_alerts{code="members_refused"}) > 0
@@ -576,7 +576,26 @@ groups:
           severity: warning
         annotations:
           summary: "The config file of {{ $labels.instance }} is invalid, or has an edit that needs a restart or an upgrade of all supers."
-          description: "`pingward status` on that super names the keys. Run `pingward config check` before you restart it."
+          description: "`pingward status` names the keys. Run `pingward config check` before you restart it."
+      - alert: PingwardHookFailing
+        expr: |-
+          max without (code) (pingward_alerts{code="hook_failing"}) > 0
+          or on (cluster, instance, about) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardHookFailing", alertstate="firing"})
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardHookFailing", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="hook_failing"} or pingward_alerts{code="hook_failing", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="hook_failing"} > 0, "about", "$1", "subject", "(.*)")
+            )
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The super {{ $labels.instance }} cannot deliver notifications to a hook. It drops them after an hour, or at once if the hook refuses them."
+          description: "`pingward notify test` on that super shows the error."
   - name: pingward-checks
     rules:
       - alert: PingwardCheckMissing
@@ -743,7 +762,7 @@ groups:
           severity: info
         annotations:
           summary: "Validators of the set have no connection, but more than a quorum remains."
-          description: "`pingward validators list` names them. Start them again, or `pingward validators remove NODE`."
+          description: "`pingward validators list` names them. Start those that are down; on the others, `pingward doctor` tests the network."
       - alert: PingwardQuorumAtRisk
         expr: |-
           max by (cluster) (pingward_alerts{code="validators_missing", quorum="at_risk"}) > 0
@@ -758,7 +777,7 @@ groups:
           severity: warning
         annotations:
           summary: "Validators are missing. If one more fails, no record is signed."
-          description: "`pingward validators list` names them. Start them again, and restart no other validator until then."
+          description: "`pingward validators list` names them. Start those that are down; on the others, `pingward doctor` tests the network. Until then, restart no other validator."
       - alert: PingwardQuorumLost
         expr: |-
           max by (cluster) (pingward_alerts{code="validators_missing", quorum="lost"}) > 0
@@ -773,7 +792,7 @@ groups:
           severity: critical
         annotations:
           summary: "Fewer validators than a quorum are connected, so no record is signed."
-          description: "`pingward validators list` names the missing ones. Start them again, or `pingward validators remove NODE`."
+          description: "`pingward validators list` names the missing ones. Start those that are down; on the others, `pingward doctor` tests the network. Remove only one that is lost for good."
       - alert: PingwardBatchStuck
         expr: |-
           max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod elections;
+pub mod handover;
 pub mod permits;
 pub mod restore;
 pub mod roster;

@@ -1,8 +1,8 @@
 //! The messages between nodes, as protobuf.
 //!
 //! [`message`] has the plain types of the messages between followers and supers. [`convert`] converts them to protobuf
-//! and back, [`codec`] frames them for gRPC, and [`frames`] for direct connections. [`rounds`], [`records`] and
-//! [`statements`] have the types and conversions of their subjects, and [`raft`] has the limits of the supers' log.
+//! and back, [`codec`] frames them for gRPC, and [`frames`] for direct connections. [`rounds`], [`bulletin`],
+//! [`records`] and [`statements`] have the types and conversions of their subjects, and [`raft`] has the limits of the supers' log.
 //! [`pb`] is generated from `proto/`; only this crate and the gRPC servers and clients use it.
 //!
 //! Invariant: for any received bytes, a conversion returns a value within its limits, or reports the message as
@@ -13,6 +13,7 @@ pub mod message;
 
 pub mod convert;
 
+pub mod bulletin;
 pub mod certificate;
 pub mod codec;
 mod codes;

@@ -410,6 +410,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
             policies,
             diverged: Gauge::default(),
             certificate: None,
+            hooks: None,
         }),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),

@@ -37,7 +37,7 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         // These are about policies, config files, checks, history, credentials and notifications.
         MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | PayStopped | ConfigNotApplied
         | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty
-        | PoolOld | HistoryShort | CertificateExpiring | TokenExpiring | ChangesLost => return None,
+        | PoolOld | HistoryShort | CertificateExpiring | HookFailing | TokenExpiring | ChangesLost => return None,
     })
 }
 

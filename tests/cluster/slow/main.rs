@@ -19,6 +19,7 @@ mod balancers;
 mod builtins;
 mod compiler;
 mod console;
+mod drill;
 mod event_streams;
 mod exports;
 mod faults_command;

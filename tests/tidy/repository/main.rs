@@ -4,6 +4,7 @@
 
 mod commits;
 mod guide;
+mod layers;
 mod layout;
 mod texts;
 

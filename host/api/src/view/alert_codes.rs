@@ -83,6 +83,7 @@ alert_codes! {
     StatementUnchecked = "statement_unchecked", Cluster;
     HistoryShort = "history_short", EachSuper;
     CertificateExpiring = "certificate_expiring", EachSuper;
+    HookFailing = "hook_failing", EachSuper;
     TokenExpiring = "token_expiring", Cluster;
     ChangesLost = "changes_lost", Cluster;
 }

@@ -322,8 +322,12 @@ impl FailureView {
         let round = self.round;
         let time = format_utc(self.time_ms);
         let replaced = if self.replaced { " and was replaced automatically" } else { "" };
-        let cause: String =
-            [self.kind.as_deref(), self.message.as_deref()].iter().flatten().map(|text| format!(": {text}")).collect();
+        let cause = match (self.kind.as_deref(), self.message.as_deref()) {
+            (Some(kind), Some(message)) => format!(": {kind}: {message}"),
+            (Some(kind), None) => format!(", with a fault of the kind `{kind}`; `pingward policy list` explains it"),
+            (None, Some(message)) => format!(": {message}"),
+            (None, None) => String::new(),
+        };
 
         format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{cause}")
     }

@@ -171,7 +171,7 @@ pub struct GroupStatus {
     pub validators: usize,
     /// Number of signatures that seal a batch of records.
     pub quorum: usize,
-    /// State of the records: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no policy`, `failing policy`, `too few
+    /// State of the records, as the leader sees it: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no policy`, `failing policy`, `too few
     /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.
@@ -204,10 +204,45 @@ pub struct GroupStatus {
     pub history: Option<HistoryReach>,
     /// The last backup of the cluster; null below feature level 8, which records none.
     pub backup: Option<BackupStatus>,
-    /// Problems that need an operator.
+    /// The problems that this super has found itself.
     #[serde(default)]
     #[schema(required = true)]
     pub alerts: Vec<Alert>,
+    /// The problems that any super has found.
+    // Older releases do not send this field.
+    #[schema(value_type = ClusterAlerts)]
+    pub cluster_alerts: Option<ClusterAlerts>,
+}
+
+/// The alerts of all supers. Supers that hear each other have the same list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ClusterAlerts {
+    /// Each problem once, at most 100.
+    pub alerts: Vec<ClusterAlert>,
+    /// Number of alerts that do not fit. The field `alerts` of each super has all its own.
+    pub omitted: usize,
+    /// The names of the supers without word in the last 10 seconds. Their alerts are missing.
+    pub unheard: Vec<String>,
+    /// Whether that holds for all other supers, so that this status shows only the view of this one.
+    pub own_view_only: bool,
+}
+
+impl ClusterAlerts {
+    /// The limit of [`Self::alerts`].
+    pub const MAX_LISTED: usize = 100;
+}
+
+/// A problem, with the super that has found it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ClusterAlert {
+    /// The kind of problem, as in an alert.
+    pub code: String,
+    /// What is wrong.
+    pub summary: String,
+    /// What to do.
+    pub hint: String,
+    /// The name of the super that has raised it, which the texts call "this super". Several can have the same problem.
+    pub supers: Vec<String>,
 }
 
 /// The nodes that a super refuses.

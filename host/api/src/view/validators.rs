@@ -73,6 +73,9 @@ pub struct ValidatorView {
     pub address: String,
     /// Whether it is connected to this super.
     pub connected: bool,
+    /// Whether it is connected to the leader, which needs it to seal records. Null without fresh word of the leader.
+    #[serde(default)]
+    pub connected_to_leader: Option<bool>,
     /// Number of sealed records that it stores, by its last report. Null if it has not connected since this super
     /// started, or if its release does not report that.
     #[serde(default)]

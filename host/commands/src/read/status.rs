@@ -2,7 +2,9 @@
 
 mod network;
 
-use api::view::{self, Alert, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules};
+use api::view::{
+    self, Alert, ClusterAlerts, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules,
+};
 use clap::Args;
 use kernel::PolicyEventKind;
 use kernel::records::budget::Budget;
@@ -37,7 +39,7 @@ const ROUTINE_ROWS: [&str; 12] = [
 
 /// Show how a running node is doing
 ///
-/// For a super, this begins with the health of the network and the nodes that are not up, and ends with the alerts.
+/// For a super, this begins with the health of the network and the nodes that are not up, and ends with the alerts of all supers.
 /// For a follower, it has the state, outages, points and policies. `pingward nodes` lists the nodes of the network.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -212,7 +214,10 @@ fn super_rows(group: &GroupStatus) -> Rows {
         rows.push(("paused slots", field(&group.held)));
     }
     if group.validators > 0 {
-        rows.push(("validators", format!("{}, {} connected", group.validators, field(&group.validators_connected))));
+        rows.push((
+            "validators",
+            format!("{}, {} connected to this super", group.validators, field(&group.validators_connected)),
+        ));
     }
     rows.push(("records", field(&group.records)));
 
@@ -254,7 +259,29 @@ fn super_rows(group: &GroupStatus) -> Rows {
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
     }
-    rows.extend(alert_rows(&group.alerts));
+    match &group.cluster_alerts {
+        Some(all) => rows.extend(cluster_alert_rows(all, group.voters > Some(1))),
+        None => rows.extend(alert_rows(&group.alerts)),
+    }
+    rows
+}
+
+fn cluster_alert_rows(all: &ClusterAlerts, is_group: bool) -> Rows {
+    let mut rows = Rows::new();
+    for alert in &all.alerts {
+        let source = if is_group { format!("on {}: ", alert.supers.join(", ")) } else { String::new() };
+        rows.extend([("alert", format!("{source}{}", alert.summary)), ("hint", alert.hint.clone())]);
+    }
+
+    if all.omitted > 0 {
+        rows.push(("alert", format!("and {} more; `pingward doctor` on a super lists all its own", all.omitted)));
+    }
+    let unheard = all.unheard.join(", ");
+    if all.own_view_only {
+        rows.push(("view", format!("only that of this super, which has no word of {unheard}")));
+    } else if !unheard.is_empty() {
+        rows.push(("view", format!("without the alerts of {unheard}, of which there is no word")));
+    }
     rows
 }
 

@@ -2,7 +2,7 @@
 
 use api::problem::Code;
 use api::request::{self, Reason};
-use api::view::{Changed, ValidatorsView};
+use api::view::{Changed, ValidatorView, ValidatorsView};
 use clap::{Args, Subcommand};
 use http::Method;
 use serde::de::IgnoredAny;
@@ -69,6 +69,24 @@ fn records(count: u64) -> String {
     pluralize(&count, "record", "records")
 }
 
+/// Only the leader's connections decide whether records are sealed.
+fn is_connected(validator: &ValidatorView) -> bool {
+    validator.connected_to_leader.unwrap_or(validator.connected)
+}
+
+fn tolerance_text(answer: &ValidatorsView) -> String {
+    let missing = answer.validators.iter().filter(|validator| !is_connected(validator)).count();
+    let without = pluralize(&missing, "validator is", "validators are");
+
+    match answer.tolerates.checked_sub(missing) {
+        None => format!("nothing: {without} not connected, so the quorum is lost"),
+        Some(0) if missing == 0 => "no failures: with 4 validators, one may fail".into(),
+        Some(0) => format!("no further failure: {without} not connected"),
+        Some(left) if missing == 0 => pluralize(&left, "failure", "failures"),
+        Some(left) => format!("{}: {without} not connected", pluralize(&left, "further failure", "further failures")),
+    }
+}
+
 fn validators_text(answer: &ValidatorsView) -> String {
     let mut columns = Columns::new(&["name", "key", "address", "connected", "stored", "missing"]);
     for validator in api::text::by_name(&answer.validators, |validator| validator.name.as_deref()) {
@@ -76,7 +94,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
             field(&validator.name),
             short(&validator.node),
             field(&validator.address),
-            field(&validator.connected),
+            field(&is_connected(validator)),
             field(&validator.records_stored),
             field(&validator.records_missing),
         ]);
@@ -85,13 +103,7 @@ fn validators_text(answer: &ValidatorsView) -> String {
     let mut rows = vec![
         ("set version", field(&answer.version)),
         ("quorum", field(&answer.quorum)),
-        (
-            "tolerates",
-            match answer.tolerates {
-                0 => "no failures: with 4 validators, one may fail".into(),
-                _ => pluralize(&answer.tolerates, "failure", "failures"),
-            },
-        ),
+        ("tolerates", tolerance_text(answer)),
         ("records ordered", field(&answer.last_sequence)),
         ("records signed", field(&answer.signed)),
         ("records refused", field(&answer.refused)),
@@ -162,7 +174,7 @@ pub struct AddValidator {
     /// The validator's key and gRPC address, <64 hex>@host:port
     #[arg(value_name = "KEY@HOST:PORT", value_parser = parse_keyed_address)]
     node: KeyedAddress,
-    /// The validator's display name
+    /// The validator's display name; without it, a validator that only moves keeps its name
     #[arg(long, value_name = "NAME", default_value = "")]
     name: String,
     /// Reason for the change log

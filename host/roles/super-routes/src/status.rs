@@ -31,6 +31,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let refused = part.alerts.refused_members().clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
 
+    let cluster_alerts = Some(part.alerts.of_cluster(&health.members));
     let (voters, voters_answering) = health.voters();
     let checked = part.checks.latest();
     let own_part = std::sync::Arc::clone(&app.part);
@@ -77,7 +78,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 voters: Some(voters),
                 voters_answering,
                 voters_outside_rounds: own_part.seats_outside_rounds(state).len(),
-                validators_connected: Some(health.validators.iter().filter(|(_, connected)| *connected).count()),
+                validators_connected: Some(health.connected_validators()),
                 service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
                     mode: state.check_mode().name().into(),
                     policy_name: state.active(Slot::Check).map(|(_, row)| row.description.name.clone()),
@@ -90,6 +91,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 history: health.history.as_ref().map(HistoryReach::from),
                 backup: BackupStatus::of(state, now_ms),
                 alerts,
+                cluster_alerts,
             }),
             ..common
         }

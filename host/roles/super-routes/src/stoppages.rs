@@ -7,13 +7,13 @@ use kernel::State;
 use kernel::policies::decide::Slot;
 use supernode::alerts::Health;
 
-/// Only the leader knows which batches are stuck. The other supers assume it of a batch that has waited this long, ms.
+/// Only the leader knows which batches are stuck. Without its word, a super assumes it of a batch that has waited this long, ms.
 const STUCK_MS: u64 = 60_000;
 /// A signing policy works if it has accepted a record in this many of the latest batches. Otherwise anybody could lower
 /// the verdict on the network with one bad record.
 const LATEST_BATCHES: usize = 3;
 
-/// Whether records are sealed, as one super sees it.
+/// Whether records are sealed, as the leader sees it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RecordsState {
     Ok,
@@ -28,7 +28,10 @@ pub(crate) enum RecordsState {
 
 impl RecordsState {
     pub(crate) fn of(state: &State, health: &Health) -> Self {
-        let stuck = if health.leads { health.stuck_batches.first().copied() } else { overdue_batch(state) };
+        let has_leaders_view = health.leads || health.leaders_validators.is_some();
+        let stuck =
+            health.stuck_batches.first().copied().or_else(|| overdue_batch(state).filter(|_| !has_leaders_view));
+        let connected = health.leaders_validators.unwrap_or_else(|| health.connected_validators());
         let validators = state.validators.set.len();
 
         if state.has_lost_records() {
@@ -39,7 +42,7 @@ impl RecordsState {
             Self::NoValidators
         } else if state.slot(Slot::Signing).row.active.is_none() {
             Self::NoPolicy
-        } else if health.validators.iter().filter(|(_, connected)| *connected).count() < health.quorum {
+        } else if connected < health.quorum {
             Self::TooFewConnected
         } else if is_signing_broken(state) {
             Self::FailingPolicy

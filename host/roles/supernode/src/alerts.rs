@@ -2,23 +2,23 @@
 //!
 //! A group continues to work while it loses its redundancy, so the loss is easy to miss. Each super compares the
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
-//! `/v1/status`. [`api::view::AlertCode`] is the table of all alerts.
+//! `/v1/status`, beside those in the bulletins of the other supers. [`api::view::AlertCode`] is the table of all alerts.
 
 mod attention;
 mod clock;
+mod cluster;
+mod condition;
 mod copies;
 mod decisions;
-pub(crate) mod divergence;
+mod divergence;
 mod expiry;
-pub(crate) mod findings;
 mod forgeries;
-mod health;
 mod history;
 mod hold;
-mod link;
-mod load;
-mod other_cluster;
+mod hooks;
 mod outages;
+mod series;
+mod supers;
 #[cfg(test)]
 mod tests;
 mod tracker;
@@ -28,22 +28,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::Alert;
+use api::view::{Alert, ClusterAlerts};
 pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
+pub use condition::Health;
 pub(crate) use decisions::suspect_hint;
-pub use findings::Findings;
 use forgeries::SuperForgeries;
-pub use health::Health;
 use history::HistoryWatch;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId, State};
-pub use link::LinkWatch;
-pub use load::LoadWatch;
 use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
-pub(crate) use other_cluster::OtherCluster;
+use notify::Sink;
 use outages::OutageWatch;
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
@@ -55,19 +52,26 @@ pub(crate) use tracker::AlertTracker;
 #[cfg(test)]
 pub(crate) use tracker::tests::TestSuper;
 use validators::ValidatorReadings;
+use wire::bulletin::{Bulletin, SharedAlert};
 
 use crate::checks::Checker;
-use crate::checks::health::CheckWatch;
+use crate::checks::problems::CheckWatch;
+use crate::findings::Findings;
 use crate::group::Group;
+use crate::other_cluster::OtherCluster;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
 use crate::refused_members::{RefusedMembers, SilentFollowers};
+use crate::rounds::link_watch::LinkWatch;
+use crate::rounds::load_watch::LoadWatch;
 use crate::statements::AuditReports;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The open large outages. Its name begins like those of the notifications, because it must move with them.
+/// The open alerts that a restart would forget. The names begin like those of the notifications, because the files must
+/// move with them.
 const OUTAGES_FILE: &str = "notified-outages.json";
+const LINK_FILE: &str = "notified-link.json";
 
 /// The alerts of one super, and the sources from which they are computed. Clones share them.
 #[derive(Clone)]
@@ -81,6 +85,7 @@ pub struct Alerts {
     /// Number of supers whose state differs from the majority. Only the leader measures it.
     diverged: Gauge,
     certificate: Option<ServedCertificate>,
+    hooks: Option<Sink>,
     history: HistoryWatch,
     refused_members: RefusedMembers,
     other_cluster: OtherCluster,
@@ -103,6 +108,14 @@ pub struct AlertSources {
     pub diverged: Gauge,
     /// The certificate of the REST address; `None` without TLS.
     pub certificate: Option<ServedCertificate>,
+    /// `None` if the config has no hook.
+    pub hooks: Option<Sink>,
+}
+
+/// The files in which sources keep their open alerts.
+pub(crate) struct AlertFiles {
+    outages: JsonFile,
+    link: JsonFile,
 }
 
 struct AlertState {
@@ -117,7 +130,8 @@ struct AlertState {
 impl Alerts {
     /// Starts without alerts.
     pub fn new(sources: AlertSources) -> Self {
-        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged, certificate } = sources;
+        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged, certificate, hooks } =
+            sources;
         let state = AlertState {
             is_watching: false,
             settled: (RoundId(0), Instant::now()),
@@ -138,6 +152,7 @@ impl Alerts {
             policies,
             diverged,
             certificate,
+            hooks,
             history,
             refused_members: RefusedMembers::default(),
             other_cluster,
@@ -174,11 +189,14 @@ impl Alerts {
         (state.is_watching, state.settled.1) = (true, Instant::now());
     }
 
-    /// Continues the large outages of the previous process run. Returns their file, for [`Self::run`].
-    pub(crate) fn resume_outages(&self, folder: Option<&Path>) -> JsonFile {
-        let (file, open) = JsonFile::open(folder.map(|folder| folder.join(OUTAGES_FILE)));
+    /// Continues the open alerts of the previous process run. Returns their files, for [`Self::run`].
+    pub(crate) fn resume(&self, folder: Option<&Path>) -> AlertFiles {
+        let (outages, open) = JsonFile::open(folder.map(|folder| folder.join(OUTAGES_FILE)));
         self.lock().outages = OutageWatch::resume(open);
-        file
+
+        let (link, open) = JsonFile::open::<Vec<_>>(folder.map(|folder| folder.join(LINK_FILE)));
+        self.link_watch.resume(&open);
+        AlertFiles { outages, link }
     }
 
     /// Whether the alert's problem is over, and the alert only waits to see if it returns.
@@ -197,6 +215,37 @@ impl Alerts {
     /// The open alerts, ordered by kind.
     pub fn firing(&self) -> Vec<Alert> {
         self.lock().firing.alerts()
+    }
+
+    /// The open alerts of all supers. `members` are those of [`Health::members`].
+    pub fn of_cluster(&self, members: &[raft::Member]) -> ClusterAlerts {
+        cluster::merge(self.node, members, &self.hub.bulletins().fresh())
+    }
+
+    /// Tells the other supers what this one knows after a check.
+    fn post_bulletin(&self, health: &Health) {
+        let term = self.group.leadership().borrow().term;
+        let (cluster, is_compiling) =
+            self.group.read(|state| (state.meta.cluster.to_string(), self.policies.is_compiling_active(state)));
+        let quorum_for = self.lock().firing.attention().quorum_for();
+        let alerts = self.firing().into_iter().map(|alert| SharedAlert {
+            code: alert.code.into(),
+            about: alert.about,
+            summary: alert.summary,
+            hint: alert.hint,
+        });
+
+        let bulletin = Bulletin {
+            leading_term: (health.leadership() == Leader::This).then_some(term),
+            can_lead: !is_compiling && health.exclusion.is_none(),
+            alerts: alerts.collect(),
+            validators: self.hub.streams(),
+            quorum_for_ms: quorum_for.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
+            stuck: health.stuck_batches.clone(),
+            unsealed: self.hub.unsealed(),
+            ..Bulletin::default()
+        };
+        self.hub.bulletins().post(cluster, health.members.iter().map(|member| member.key).collect(), bulletin);
     }
 
     /// The alerts after the last check, with what this super knew then.
@@ -245,7 +294,12 @@ impl Alerts {
             }
         });
 
+        let is_voter = members.iter().any(|member| member.key == self.node && member.voter);
+        let bulletins = self.hub.bulletins();
         Health {
+            has_other_super_quorum: is_voter && bulletins.fresh().values().any(|it| it.quorum_for_ms.is_some()),
+            leaders_validators: bulletins.of_other_leader().map(|leader| leader.validators.len()),
+            hooks: self.hooks.iter().flat_map(Sink::hook_states).collect(),
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),
             config_files: self.policies.file_alerts(),
@@ -291,7 +345,7 @@ impl Alerts {
     }
 
     /// Checks the cluster each second until `stop`, and logs each alert when it begins and when it ends.
-    pub async fn run(self, mut outages_file: JsonFile, stop: CancellationToken) {
+    pub(crate) async fn run(self, mut files: AlertFiles, stop: CancellationToken) {
         let watching = async {
             loop {
                 tokio::time::sleep(CHECK_INTERVAL).await;
@@ -303,9 +357,11 @@ impl Alerts {
                 let current = tokio::task::spawn_blocking(move || alerts.health()).await;
                 let Ok(health) = current else { continue };
                 let outages = self.lock().outages.open().to_vec();
-                outages_file.store(&outages).await;
+                files.outages.store(&outages).await;
+                files.link.store(&self.link_watch.open()).await;
 
                 let (begun, resolved) = self.lock().firing.update(Instant::now(), &health);
+                self.post_bulletin(&health);
 
                 for Alert { code, summary, hint, .. } in begun {
                     tracing::warn!(alert = code.as_ref(), hint, "{summary}");

@@ -6,15 +6,14 @@
 //!
 //! The main loop starts the checks of a round with its walk, and adds their results to its partial report. The `engine`
 //! carries them out on its own threads. A member or an admin can ask for a [`trial`], which changes nothing.
-//! A [`spot`] check changes the pool between rounds. [`health`] has the alerts.
+//! A [`spot`] check changes the pool between rounds. [`problems`] has the alerts.
 //!
 //! Invariant: nothing here makes the main loop wait for a service or for a component.
 
 mod changed_files;
 mod driver;
 mod engine;
-pub mod health;
-pub mod metrics;
+pub mod problems;
 mod rate_limit;
 pub(crate) mod secret;
 pub mod spot;

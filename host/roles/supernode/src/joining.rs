@@ -114,6 +114,10 @@ impl SetupService {
         }
         answer.not_admitted = self.check_admission(node, &request.get_ref().invitation).await.map(write_admission);
 
+        if let Some(committed) = self.group.committed_replicas() {
+            (answer.replicas_at, answer.replicas) = committed;
+        }
+
         let time_ms = self.group.now_ms();
         Ok(Response::new(self.group.read(|state| pb::DescribeAnswer {
             cluster: if state.is_created() { state.meta.cluster.to_string() } else { String::new() },

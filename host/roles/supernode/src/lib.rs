@@ -7,23 +7,29 @@
 //! - The [`checks`] of the members' services run beside the pings of each round.
 //! - The [`policy_manager`] compiles policies, and proposes new ones. A [`shadow`] tries one without effect.
 //! - [`records`] and [`statements`] are the super's side of the work of validators.
-//! - [`early_warnings`] and [`alerts`] turn the state into sentences for people.
+//! - These parts report their problems as [`findings`]. [`alerts`] tracks and shows them, and no part imports it.
+//! - The supers share their alerts in [`bulletins`], which also tell a leader when to hand over.
+//! - [`early_warnings`] turns the state into sentences for the owners of nodes.
 //! - The REST API, in the crate `routes`, reads all of these through [`SuperPart`].
 //!
 //! The kernel makes all decisions. This crate does the I/O around it.
 #![forbid(unsafe_code)]
 
 pub mod alerts;
+pub mod bulletins;
 pub mod checks;
 pub mod connected_followers;
 pub mod early_warnings;
+pub mod findings;
 pub mod group;
 pub mod grpc;
+mod handover;
 pub mod incident;
 pub mod joining;
 pub mod mailbox;
 pub mod metrics;
 pub mod notify;
+mod other_cluster;
 pub mod outages;
 mod part;
 pub mod policy_manager;

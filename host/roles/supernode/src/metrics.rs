@@ -1,17 +1,18 @@
-//! The series of a super: its pings, the rounds, the policies, and the condition of the cluster.
+//! The series of a super: its pings, the rounds, the checks and the policies.
 
 pub mod backup;
+mod checks;
 pub mod forecast;
-mod health;
 mod state;
 
-pub(crate) use self::health::ByNode;
 use api::problem::Code;
 use api::view::cause_names;
+use checks::CheckMetrics;
 use kernel::Standing;
 use kernel::history_reach::Reach;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::{FaultKind, Slot};
+use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -19,7 +20,12 @@ use prometheus_client::metrics::histogram::Histogram;
 use rest::metrics::{Label, Series, seconds};
 pub use state::{StateFigures, add_summary};
 
-use crate::checks::metrics::CheckMetrics;
+/// Two labels, `node` and `name`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct ByNode {
+    pub(crate) node: String,
+    pub(crate) name: String,
+}
 
 /// The usual problems of claims. A request can also fail with any general problem of the API, whose series begins then.
 const CLAIM_PROBLEMS: [Code; 11] = [

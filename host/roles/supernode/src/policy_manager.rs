@@ -40,6 +40,7 @@ use kernel::policies::upload::is_large;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat, State};
 use parking_lot::Mutex;
 use policy::{Engine, Environment, Findings, Loader, PreparedPolicy, Purpose};
+pub(crate) use staging::sample_request;
 use tokio::task::JoinError;
 
 use crate::group::{Group, GroupError};
@@ -48,6 +49,9 @@ pub use config_file::ReloadResult;
 pub use file_alerts::FileAlerts;
 pub use staging::{ProposalResult, Scheduled, Staged};
 pub use waiting::{Obstacle, Waiting};
+
+/// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
+pub(crate) const STACK_BYTES: usize = 8 << 20;
 
 /// Compiles the cluster's policies on one super, and proposes new policies to the group. Clones share the compiled
 /// policies.

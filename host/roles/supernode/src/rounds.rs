@@ -6,6 +6,8 @@ mod follower_updates;
 mod goodbye;
 mod hello;
 pub mod leader;
+pub mod link_watch;
+pub mod load_watch;
 pub mod main_loop;
 mod observing;
 pub mod peers;

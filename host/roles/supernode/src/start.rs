@@ -35,7 +35,7 @@ use crate::records::hub::Hub;
 use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeContext};
 use crate::rounds::peers::Peers;
 use crate::shadow::Shadows;
-use crate::{SuperPart, notify, statements};
+use crate::{SuperPart, handover, notify, statements};
 
 /// Options of a super, besides its config.
 #[derive(Clone, Default)]
@@ -73,10 +73,14 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
     let waits_for_operator = !network::ask_to_join(&base, &replica);
     network::announce_to_supers(&base, part.group.clone(), info);
 
+    let peers = Peers::new(part.group.clone(), Arc::new(replica.connector.clone()));
+    let sharing = peers.clone().share_bulletins(part.node, part.hub.bulletins().clone());
+    base.tasks.spawn_connection("sharing bulletins", run_until(base.tasks.draining(), sharing));
+
     let rounds = Box::new(Supernode::new(SupernodeContext {
         key: Arc::clone(&part.key),
         group: part.group.clone(),
-        peers: Peers::new(part.group.clone(), Arc::new(replica.connector.clone())),
+        peers,
         policies: part.policies.clone(),
         checker: part.checks.clone(),
         streams: part.streams.clone(),
@@ -140,6 +144,7 @@ fn create_part(
         policies: policies.clone(),
         diverged: metrics.diverged.clone(),
         certificate: base.certificate(),
+        hooks: base.options.notifications.clone(),
     });
 
     let senders = Senders { order: watch::Sender::default(), warnings: watch::Sender::default() };
@@ -177,8 +182,14 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
         notify::start(context, part, file, sink, tasks);
     }
 
-    let publishing =
-        publish_cluster_events(part.group.clone(), events.clone(), Arc::clone(&part.metrics), tasks.draining());
+    let link_watch = part.alerts.link_watch().clone();
+    let publishing = publish_cluster_events(
+        part.group.clone(),
+        events.clone(),
+        Arc::clone(&part.metrics),
+        link_watch,
+        tasks.draining(),
+    );
     tasks.spawn("events", infallible(publishing));
 
     let group = part.group.clone();
@@ -189,7 +200,9 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let watching = part.audit_reports.clone().watch_start(part.group.clone());
     tasks.spawn_connection("the start of the group", run_until(tasks.draining(), watching));
 
-    let outages_file = part.alerts.resume_outages(folder);
-    tasks.spawn("alerts", infallible(part.alerts.clone().run(outages_file, tasks.draining())));
+    let files = part.alerts.resume(folder);
+    tasks.spawn("alerts", infallible(part.alerts.clone().run(files, tasks.draining())));
+    let handing_over = handover::run(part.group.clone(), part.node, part.hub.clone());
+    tasks.spawn_connection("handing over", run_until(tasks.draining(), handing_over));
     tasks.spawn("validators", part.hub.clone().run(events.clone(), Arc::clone(&part.metrics), tasks.draining()));
 }

@@ -65,6 +65,17 @@ pub enum AlertStatus {
     Unknown,
 }
 
+/// How the deliveries to a hook go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HookState {
+    /// Nothing has failed since the start or the last delivery.
+    Working,
+    /// Several attempts in a row have failed, or a message was dropped.
+    Failing,
+    /// Too few have failed to tell.
+    Unknown,
+}
+
 /// The notification as the hooks of a config get it; `None` if they do not want it.
 pub fn select(config: &NotifyConfig, mut notification: Notification) -> Option<Notification> {
     // A receiver that names a kind wants to read it, and may not get the texts about outages.
@@ -76,7 +87,8 @@ pub fn select(config: &NotifyConfig, mut notification: Notification) -> Option<N
 #[derive(Clone)]
 pub struct Sink {
     receive: Arc<dyn Fn(Notification) + Send + Sync>,
-    queues: Vec<Arc<Queue>>,
+    /// With the kind of each hook.
+    queues: Vec<(&'static str, Arc<Queue>)>,
 }
 
 impl Sink {
@@ -91,20 +103,25 @@ impl Sink {
 
     /// Stores what waits for the hooks. Call it before storing what was reported, so that a crash loses nothing.
     pub async fn store(&self) {
-        for queue in &self.queues {
+        for (_, queue) in &self.queues {
             queue.store().await;
         }
+    }
+
+    /// The kind of each hook, and how its deliveries go.
+    pub fn hook_states(&self) -> impl Iterator<Item = (&'static str, HookState)> {
+        self.queues.iter().map(|(kind, queue)| (*kind, queue.state()))
     }
 
     /// The keys of the alerts that the last run could not deliver to some hook. They may have ended since, so they wait
     /// for [`Self::review_paused_alerts`].
     pub fn paused_alerts(&self) -> Vec<String> {
-        self.queues.iter().flat_map(|queue| queue.paused_alerts()).collect()
+        self.queues.iter().flat_map(|(_, queue)| queue.paused_alerts()).collect()
     }
 
     /// Sends each paused alert that still fires to the hooks that lack it, and drops those that have ended.
     pub fn review_paused_alerts(&self, status: impl Fn(&str) -> AlertStatus) {
-        for queue in &self.queues {
+        for (_, queue) in &self.queues {
             queue.review_paused_alerts(&status);
         }
     }
@@ -118,7 +135,8 @@ impl fmt::Debug for Sink {
 
 /// The running hooks of a process.
 pub struct Notifier {
-    queues: Vec<Arc<Queue>>,
+    /// With the kind of each hook.
+    queues: Vec<(&'static str, Arc<Queue>)>,
     config: NotifyConfig,
     tasks: JoinSet<()>,
 }
@@ -128,9 +146,11 @@ impl Notifier {
         Self { queues: Vec::new(), config: config.clone(), tasks: JoinSet::new() }
     }
 
-    /// Starts the task of a hook, beginning with what its `file` has left from the last run. `name` is for the log.
+    /// Starts the task of a hook, beginning with what its `file` has left from the last run. `kind` is its key in the config,
+    /// which is public. `name` is for the log.
     pub fn add_hook<F>(
         &mut self,
+        kind: &'static str,
         name: String,
         file: Option<PathBuf>,
         attempt: impl Fn(Arc<Message>) -> F + Send + Sync + 'static,
@@ -139,7 +159,7 @@ impl Notifier {
     {
         tracing::info!(hook = %name, "sending notifications");
         let queue = Arc::new(Queue::open(file, self.config.audience));
-        self.queues.push(Arc::clone(&queue));
+        self.queues.push((kind, Arc::clone(&queue)));
         self.tasks.spawn(async move { queue.deliver_all(&name, attempt).await });
     }
 
@@ -153,7 +173,7 @@ impl Notifier {
         let config = self.config.clone();
         let sink = Sink::new(move |notification| {
             if let Some(notification) = select(&config, notification) {
-                queues.iter().for_each(|queue| queue.push(notification.clone()));
+                queues.iter().for_each(|(_, queue)| queue.push(notification.clone()));
             }
         });
         Some(Sink { queues: self.queues.clone(), ..sink })
@@ -161,12 +181,12 @@ impl Notifier {
 
     /// Delivers the queued notifications within a short time limit, and stores the rest.
     pub async fn finish(mut self) {
-        self.queues.iter().for_each(|queue| queue.close());
+        self.queues.iter().for_each(|(_, queue)| queue.close());
         if timeout(FINISH_TIMEOUT, async { while self.tasks.join_next().await.is_some() {} }).await.is_err() {
             tracing::warn!("stopping before all notifications were delivered");
             self.tasks.shutdown().await;
         }
-        for queue in &self.queues {
+        for (_, queue) in &self.queues {
             queue.store().await;
         }
     }

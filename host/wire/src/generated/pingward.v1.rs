@@ -2550,6 +2550,76 @@ pub struct ReportAnswer {
     #[prost(bool, tag = "1")]
     pub taken: bool,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Bulletins {
+    /// The sender's cluster, as `id#genesis`.
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub bulletins: ::prost::alloc::vec::Vec<Bulletin>,
+}
+/// What one super knows about the cluster's problems.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Bulletin {
+    /// The key of that super, 32 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub author: ::prost::alloc::vec::Vec<u8>,
+    /// Differs from that of its other bulletins, so that a copy which returns does not count as new.
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+    #[prost(uint64, tag = "3")]
+    pub age_ms: u64,
+    /// Set if it leads with a majority.
+    #[prost(uint64, optional, tag = "4")]
+    pub leading_term: ::core::option::Option<u64>,
+    /// Whether it has compiled the active policies, and so could lead.
+    #[prost(bool, tag = "5")]
+    pub can_lead: bool,
+    #[prost(message, repeated, tag = "6")]
+    pub alerts: ::prost::alloc::vec::Vec<bulletin::Alert>,
+    /// The number of its alerts that do not fit.
+    #[prost(uint32, tag = "7")]
+    pub omitted_alerts: u32,
+    /// The keys of the validators that are connected to it, 32 bytes each.
+    #[prost(bytes = "vec", repeated, tag = "8")]
+    pub validators: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// For how long those have been a quorum; absent if they are none.
+    #[prost(uint64, optional, tag = "9")]
+    pub quorum_for_ms: ::core::option::Option<u64>,
+    /// The oldest batches that are stuck, and why batches are not sealed. Only those of the leader count.
+    #[prost(uint64, repeated, tag = "10")]
+    pub stuck: ::prost::alloc::vec::Vec<u64>,
+    #[prost(message, repeated, tag = "11")]
+    pub unsealed: ::prost::alloc::vec::Vec<bulletin::Unsealed>,
+    /// How long ago it has handed over the leadership, for each time in the last hour.
+    #[prost(uint64, repeated, tag = "12")]
+    pub handovers_ago_ms: ::prost::alloc::vec::Vec<u64>,
+}
+/// Nested message and enum types in `Bulletin`.
+pub mod bulletin {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Alert {
+        #[prost(string, tag = "1")]
+        pub code: ::prost::alloc::string::String,
+        /// Distinguishes alerts with one code.
+        #[prost(string, tag = "2")]
+        pub about: ::prost::alloc::string::String,
+        #[prost(string, tag = "3")]
+        pub summary: ::prost::alloc::string::String,
+        #[prost(string, tag = "4")]
+        pub hint: ::prost::alloc::string::String,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Unsealed {
+        #[prost(uint64, tag = "1")]
+        pub batch: u64,
+        /// The key of its last collector, 32 bytes.
+        #[prost(bytes = "vec", tag = "2")]
+        pub collector: ::prost::alloc::vec::Vec<u8>,
+        #[prost(string, tag = "3")]
+        pub reason: ::prost::alloc::string::String,
+    }
+}
 /// Generated client implementations.
 pub mod super_client {
     #![allow(
@@ -2669,6 +2739,25 @@ pub mod super_client {
             req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Super", "Report"));
             self.inner.unary(req, path, codec).await
         }
+        /// Each second, two supers exchange the fresh bulletins that they have. Releases before 0.15.0 lack this call.
+        pub async fn share(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Bulletins>,
+        ) -> std::result::Result<tonic::Response<super::Bulletins>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::Codec::default();
+            let path = http::uri::PathAndQuery::from_static("/pingward.v1.Super/Share");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Super", "Share"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2695,6 +2784,11 @@ pub mod super_server {
             &self,
             request: tonic::Request<super::ReportRequest>,
         ) -> std::result::Result<tonic::Response<super::ReportAnswer>, tonic::Status>;
+        /// Each second, two supers exchange the fresh bulletins that they have. Releases before 0.15.0 lack this call.
+        async fn share(
+            &self,
+            request: tonic::Request<super::Bulletins>,
+        ) -> std::result::Result<tonic::Response<super::Bulletins>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct SuperServer<T> {
@@ -2843,6 +2937,49 @@ pub mod super_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportSvc(inner);
+                        let codec = crate::codec::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/pingward.v1.Super/Share" => {
+                    #[allow(non_camel_case_types)]
+                    struct ShareSvc<T: Super>(pub Arc<T>);
+                    impl<T: Super> tonic::server::UnaryService<super::Bulletins>
+                    for ShareSvc<T> {
+                        type Response = super::Bulletins;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Bulletins>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Super>::share(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ShareSvc(inner);
                         let codec = crate::codec::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -4508,6 +4645,12 @@ pub struct DescribeAnswer {
     /// How far the state includes the log of each incarnation, its own last. Empty from releases before 0.11.0.
     #[prost(message, repeated, tag = "15")]
     pub log_ends: ::prost::alloc::vec::Vec<LogEnd>,
+    /// The replica ids of the group's members, and the index of the committed entry that lists them. A super that was removed
+    /// while it was down learns that here. The index is 0 from releases before 0.15.0.
+    #[prost(uint64, repeated, tag = "16")]
+    pub replicas: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "17")]
+    pub replicas_at: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogEnd {

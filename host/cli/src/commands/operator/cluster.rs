@@ -123,7 +123,8 @@ fn members_text(answer: &view::Members) -> String {
             ));
         } else if member.in_rounds == Some(false) && member.reachable != Some(false) {
             text.push_str(&format!(
-                "\n{} takes no part in rounds yet, and may be compiling its policies; wait before you stop another super\n",
+                "\n{} takes no part in rounds. It may be compiling its policies, so wait before you stop another super. \
+                 If that lasts, `pingward doctor` there shows whether it reaches the leader\n",
                 field(&member.name)
             ));
         }
@@ -205,6 +206,8 @@ fn tolerance(answer: &MemberChanged) -> String {
 ///
 /// The removal is rejected if the remaining supers would have no reachable majority. If a key has two replicas, the
 /// older one is removed: its disk was lost.
+///
+/// Afterwards, make sure that `cluster.supers` in the config of each super and validator names a remaining super.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward cluster remove super-3 --reason \"old hardware\"")]

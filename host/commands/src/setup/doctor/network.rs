@@ -478,6 +478,8 @@ mod tests {
             cluster: Some(ClusterId { id: "lab".into(), ..ClusterId::default() }),
             ancestors: Vec::new(),
             restored_ms: 0,
+            replicas: Vec::new(),
+            replicas_at: 0,
             log_ends: Vec::new(),
             time_ms: 0,
             clock_ahead_ms: 0,

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kernel::members::HelloRejection;
 use kernel::policies::decide::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};
 use local::tasks::{infallible, run_until};
@@ -53,11 +54,13 @@ pub(super) fn start_records(
     let following = follow_fee(follower_view.clone(), directory_cache.clone(), dialer.key.id(), draining.clone());
     tasks.spawn("following the fee", infallible(following));
 
-    // Without validators there are no records, and no directory is needed.
+    // Without validators there are no records. Only a banned node then needs the directory, to learn of new supers.
     let (is_needed_tx, is_needed) = watch::channel(false);
     let refreshing =
         directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
     tasks.spawn("the directory", infallible(refreshing));
+    let waiting = need_directory_if_banned(follower_view.clone(), is_needed_tx.clone());
+    tasks.spawn_connection("waiting for a ban", run_until(draining.clone(), waiting));
 
     let (no_validators_tx, has_no_validators) = watch::channel(false);
     let following =
@@ -132,6 +135,14 @@ pub(super) fn start_records(
 
     tasks.spawn("storing records", infallible(run_until(stop, Box::pin(storing))));
     part
+}
+
+async fn need_directory_if_banned(mut view: watch::Receiver<FollowerView>, is_needed: watch::Sender<bool>) {
+    let banned = view
+        .wait_for(|view| view.refused.as_ref().is_some_and(|it| matches!(it.refusal, HelloRejection::Banned { .. })));
+    if banned.await.is_ok() {
+        is_needed.send_replace(true);
+    }
 }
 
 /// Copies and prunes records. Returns the folder once a write has failed on its full disk, or `None` if the node drains.

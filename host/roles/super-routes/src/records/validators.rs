@@ -31,6 +31,9 @@ pub async fn validators(
 ) -> Result<Tagged<ValidatorsView>, Problem> {
     let hub = &app.part.hub;
     let streams = hub.streams();
+    let leads = app.part.group.leadership().borrow().leader == Some(app.part.node);
+    let other_leader = hub.bulletins().of_other_leader();
+    let at_leader = if leads { Some(streams.clone()) } else { other_leader.map(|leader| leader.validators.clone()) };
     let stuck = hub.stuck();
     let unsealed = hub.unsealed();
     let count_copies = hub.copy_counter();
@@ -54,6 +57,7 @@ pub async fn validators(
                     name: api::view::non_empty(&validator.name),
                     address: validator.address.clone(),
                     connected: streams.contains(&validator.node),
+                    connected_to_leader: at_leader.as_ref().map(|streams| streams.contains(&validator.node)),
                     records_stored: counts.map(|counts| counts.stored),
                     records_missing: counts.map(|counts| counts.missing),
                 })
@@ -103,7 +107,9 @@ pub async fn add(
     }
 
     let address = config::PeerAddress { key: None, ..address }.to_string();
-    let validator = Validator { node, name: body.name, address, has_connected: false };
+    let known_name = app.part.group.read(|state| state.validators.get(&node).map(|known| known.name.clone()));
+    let name = known_name.filter(|_| body.name.is_empty()).unwrap_or(body.name);
+    let validator = Validator { node, name, address, has_connected: false };
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
 }
 

@@ -37,6 +37,10 @@ pub(crate) struct Attention {
     time_before_leader: Duration,
     rounds_before_leader: u64,
     batch_before_leader: Option<u64>,
+    /// `time` when this super got its quorum of validators.
+    quorum_since: Option<Duration>,
+    /// `time` since when it has no validator, although another super has a quorum.
+    avoided_since: Option<Duration>,
 }
 
 impl Attention {
@@ -51,6 +55,12 @@ impl Attention {
         self.checked = Some((now, health.settled_round));
         self.retries.update(self.time, self.rounds, health.settled_round, health.silent_followers);
 
+        let connected = health.connected_validators();
+        let has_quorum = connected > 0 && connected >= health.quorum;
+        self.quorum_since = has_quorum.then(|| self.quorum_since.unwrap_or(self.time));
+        let is_avoided = connected == 0 && health.has_other_super_quorum;
+        self.avoided_since = is_avoided.then(|| self.avoided_since.unwrap_or(self.time));
+
         if self.leader != health.leadership() {
             self.leader = health.leadership();
             self.time_before_leader = self.time;
@@ -62,6 +72,14 @@ impl Attention {
     /// Whether this super has had its leader for long enough to have the current state.
     pub fn is_steady(&self) -> bool {
         self.leader != Leader::Unknown && self.time >= self.time_before_leader + STEADY_AFTER
+    }
+
+    pub fn quorum_for(&self) -> Option<Duration> {
+        self.quorum_since.map(|since| self.time.saturating_sub(since))
+    }
+
+    pub fn avoided_for(&self) -> Option<Duration> {
+        self.avoided_since.map(|since| self.time.saturating_sub(since))
     }
 
     pub const fn has_leader_settled_round(&self) -> bool {

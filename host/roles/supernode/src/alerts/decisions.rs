@@ -75,6 +75,8 @@ pub(crate) fn suspect_hint(state: &State, causes: u8) -> &'static str {
         "the supers reach different nodes. Check the network between the supers and the nodes"
     } else if causes == cause::LEADER {
         "the leader changes in each round. `pingward cluster members` shows which supers answer"
+    } else if state.meta.seats.iter().filter(|row| !row.reported).count() > state.meta.seats.len() / 2 {
+        "most supers' reports do not reach the leader. `pingward doctor` on each super shows whether the network is at fault"
     } else {
         "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
     }

@@ -3,11 +3,7 @@
 use api::view::{Alert, AlertCode};
 
 use super::Health;
-
-pub(crate) const DISPUTE_SUMMARY: &str =
-    "the supers have different states, and none has a majority: no round is settled, and no points are spent";
-pub(crate) const DISPUTE_HINT: &str = "start the supers that are down. If that does not end it, compare `pingward rewards \
-                                       --read local` on each super, and `pingward cluster remove` the wrong ones";
+use crate::rounds::leader::{DISPUTE_HINT, DISPUTE_SUMMARY};
 
 impl Health {
     /// The number of supers whose state is known to be wrong or in doubt.

@@ -26,10 +26,11 @@ use kernel::time::Jump;
 use kernel::time::clock::{Clock, StateTime};
 use kernel::{ClusterId, Digest, Genesis, LogIndex, Seat, Settings, Term, testing};
 use net::listen::certificate::Certificate;
-use notify::{Kind, Sink};
+use notify::Kind;
+use notify::delivery::HookState;
 use wire::statements::AuditReport;
 
-use super::health::tests::member;
+use super::condition::tests::member;
 use super::tracker::tests::samples;
 use super::*;
 use crate::notify::Reporter;
@@ -191,7 +192,7 @@ impl Scene {
         if self.has(AlertCode::LinkDoubted) && rounds.is_multiple_of(3) {
             doubts.add(Path::Ipv6, PathState::Silent);
         }
-        link.note_round(&doubts);
+        link.note_round(&doubts, true, 0);
         load.note_round((self.has(AlertCode::SuperOverloaded) && rounds % 5 != 2).then_some(900));
 
         if rounds.is_multiple_of(11) {
@@ -306,6 +307,12 @@ impl Scene {
             self.process.certificate.get_or_insert_with(|| certificate_until(year));
         }
 
+        let hook = match self.process.seconds {
+            _ if !self.has(AlertCode::HookFailing) => HookState::Working,
+            ..=30 => HookState::Unknown,
+            _ => HookState::Failing,
+        };
+
         let process = &mut self.process;
         let validators = ValidatorReadings {
             streams: process.storage.keys().copied().collect(),
@@ -323,6 +330,7 @@ impl Scene {
             history: process.history.reach(&HistoryDemand::of(&state), history_max_bytes),
             is_history_judged: process.history.is_judged(),
             config_files,
+            hooks: vec![("webhook", hook)],
             expiring_certificate: process.certificate.as_ref().and_then(expiry::certificate_alert),
             stuck_batches: process.collectors.stuck().collect(),
             clock: process.clock.judge(clock_ms, now_us),
@@ -459,6 +467,7 @@ impl Scene {
             | AlertCode::PayStopped
             | AlertCode::PoolOld
             | AlertCode::ChangesLost
+            | AlertCode::HookFailing
             | AlertCode::SuperOverloaded
             | AlertCode::ClockOff
             | AlertCode::ForgedCommand

@@ -1,6 +1,6 @@
 //! Tracks when problems begin and end. The log, the status, the hooks and the metrics all follow this tracker.
 //!
-//! Invariant: an alert ends only when its source [answers](super::findings) that the problem is absent.
+//! Invariant: an alert ends only when its source [answers](crate::findings) that the problem is absent.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use rest::metrics::Series;
 
 use super::Health;
 use super::attention::{Attention, Leader};
-use super::findings::{Answer, Findings};
+use crate::findings::{Answer, Findings};
 
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
 pub(super) const ALERT_DELAY: Duration = Duration::from_secs(4);
@@ -48,6 +48,10 @@ impl AlertTracker {
     pub fn announced(&self) -> Vec<Alert> {
         let present = self.active.values().filter(|problem| problem.is_reported && problem.is_present);
         present.map(|problem| &problem.alert).filter(|alert| self.is_sender(&alert.code)).cloned().collect()
+    }
+
+    pub const fn attention(&self) -> &Attention {
+        &self.attention
     }
 
     /// Whether it is this super's job to announce alerts with this code.

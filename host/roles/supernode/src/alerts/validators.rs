@@ -1,13 +1,23 @@
-//! What the validators have told this process, as a part of the cluster's condition.
+//! What the validators have told this process, and the alerts that follow from it.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use api::view::{AlertCode, LOST_HISTORY_HINT};
 use kernel::records::copies::Copies;
 use kernel::{NodeId, State, Term};
 
-use super::Health;
 use super::copies::CopiesHealth;
+use super::{Attention, Health};
+use crate::findings::Findings;
+use crate::records::hub::stuck_hint;
 use crate::statements::AuditReports;
+
+/// Validators try each super within ten seconds. One that has none for this long is out of their reach.
+const AVOIDED_AFTER: Duration = Duration::from_secs(20);
+/// What that alert is about.
+const VALIDATORS_LINK: &str = "validators";
 
 pub(super) struct ValidatorReadings<'a> {
     /// The validators that are connected.
@@ -40,6 +50,93 @@ impl Health {
             audit_reports: reports.collect(),
             unreported_validators: unreported.map(|row| row.display_name()).collect(),
             ..self
+        }
+    }
+
+    pub(super) fn push_validator_alerts(&self, all: &mut Findings, attention: &Attention) {
+        // Validators connect to all supers, but only the leader needs them.
+        let missing: Vec<&str> =
+            self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
+        all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
+        if self.leads && !missing.is_empty() {
+            let connected = self.validators.len() - missing.len();
+            let (degree, quorum, effect) = match connected.cmp(&self.quorum) {
+                Ordering::Less => (2, "lost", "no record is signed"),
+                Ordering::Equal => (1, "at_risk", "records are still signed"),
+                Ordering::Greater => (0, "safe", "records are still signed"),
+            };
+            let alert = AlertCode::ValidatorsMissing.alert(
+                format!(
+                    "validators without a connection: {}; {connected} are connected, {} are needed: {effect}",
+                    missing.join(", "),
+                    self.quorum
+                ),
+                "if they are down, start them. If they run, `pingward doctor` on them shows whether the network is at fault. \
+                 Only one that is lost for good needs `pingward validators remove NODE`; `pingward validators list` shows all",
+            );
+            all.push(alert.graded(degree, "quorum", quorum));
+        }
+
+        all.rule_out_others(AlertCode::ValidatorDiskLow, !self.has_unknown_disk && self.low_disks.is_empty());
+        if self.leads && !self.low_disks.is_empty() {
+            all.push(AlertCode::ValidatorDiskLow.alert(
+                format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
+                "free or add space there, because a validator with a full disk signs nothing. To delete its oldest \
+                 records instead, lower its records.keep_bytes and restart it",
+            ));
+        }
+        all.merge(&self.copies.findings(self.leads));
+
+        for code in [AlertCode::StatementRefused, AlertCode::StatementUnchecked] {
+            all.rule_out_others(code, true);
+            // A validator reports only one problem, which can hide the other.
+            for (name, report) in &self.audit_reports {
+                all.note_node(code, name, name.clone(), report.problem.is_none());
+            }
+            self.unreported_validators.iter().for_each(|name| all.note_unknown(code, name));
+        }
+        for (name, report) in &self.audit_reports {
+            let Some(problem) = &report.problem else { continue };
+            let (code, hint) = if report.is_difference {
+                (
+                    AlertCode::StatementRefused,
+                    "`pingward audit` repeats the check; it finds nothing if old data was put back. Once you have corrected the effects, the validator's operator \
+                     sets statements.accept_until_round to the current round, and restarts it",
+                )
+            } else {
+                (
+                    AlertCode::StatementUnchecked,
+                    "that validator's log has the cure; `pingward statement status` shows all validators",
+                )
+            };
+            let hint = if self.has_lost_history { LOST_HISTORY_HINT } else { hint };
+            let alert = code.alert(format!("the validator {name} signs no statements: {problem}"), hint);
+            all.push(alert.about(name).label("name", name));
+        }
+
+        // After a start, a batch is not known to be stuck until it has failed again.
+        let has_tried_all = self.unsealed_batches.is_none_or(|(oldest, _)| attention.is_batch_of_this_leader(oldest));
+        all.rule_out_others(AlertCode::BatchStuck, has_tried_all && self.stuck_batches.is_empty());
+        // Without a quorum, the missing validators are the problem.
+        if let Some(first) =
+            self.stuck_batches.first().filter(|_| self.leads && self.connected_validators() >= self.quorum)
+        {
+            let message = format!("records do not get enough signatures; the oldest are in batch {first}");
+            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, self.has_lost_history, *first)));
+        }
+    }
+
+    /// A super that validators cannot reach does no harm until it leads, so nothing else would show it.
+    pub(super) fn push_avoided_alert(&self, all: &mut Findings, attention: &Attention) {
+        let has_lasted = attention.avoided_for().is_some_and(|time| time >= AVOIDED_AFTER);
+        if has_lasted && self.doubted_paths.alerts().is_empty() {
+            let alert = AlertCode::LinkDoubted.alert(
+                "no validator reaches this super, although they reach others",
+                "check this super's firewall and address; `pingward doctor` on a validator shows which supers it reaches",
+            );
+            all.push(alert.about(VALIDATORS_LINK));
+        } else if self.connected_validators() == 0 && !self.validators.is_empty() {
+            all.note_unknown(AlertCode::LinkDoubted, VALIDATORS_LINK);
         }
     }
 }

@@ -2,14 +2,21 @@
 //!
 //! A super asks all mirrors for one file in a round, so such a file fails only now and then. The alert has to outlast
 //! the rounds between.
+//!
+//! Mirrors that refuse a super answer it as if each file were missing. So while other supers pass, a super's failures
+//! count against the files only once it passes again.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::view::{Alert, AlertCode};
 use kernel::base::format::pluralize;
 use kernel::checks::files::{FileCounts, checked_files, count_files};
-use kernel::checks::report::{CheckColumns, CheckedRound};
-use kernel::{Digest, State};
+use kernel::checks::report::CheckedRound;
+use kernel::checks::result::CheckOutcome;
+use kernel::{Digest, Seat, State};
 
-use super::health::reasons_of;
+use super::problems::reasons_of;
+use super::super_name;
 
 /// A file is forgotten when each super could have chosen it this many times, and it has not failed. A pass does not name
 /// its file if the check also requests a page.
@@ -18,6 +25,27 @@ const FORGET_CHANCES: u64 = 15;
 const NAMED_FILES: usize = 10;
 /// What that shared alert is about.
 const FURTHER_FILES: &str = "further files";
+
+/// A super counts as refused if others have passed in this many rounds while it got no file. Missing files alone would
+/// hardly ever cause that.
+const REFUSED_ROUNDS: u32 = 12;
+
+/// The rounds in which one super has got no file.
+#[derive(Debug, Default)]
+struct Streak {
+    /// The files that are not blamed yet.
+    paths: BTreeSet<String>,
+    /// The rounds among them in which another super has passed.
+    rounds_with_other_passes: u32,
+    /// Whether another super has since got one of those files.
+    is_refuted: bool,
+}
+
+impl Streak {
+    const fn is_refused(&self) -> bool {
+        self.is_refuted || self.rounds_with_other_passes >= REFUSED_ROUNDS
+    }
+}
 
 /// The files that most mirrors lack.
 #[derive(Debug, Default)]
@@ -30,6 +58,7 @@ pub(super) struct ChangedFiles {
     last_failed: Vec<(String, u64)>,
     /// The files that have neither passed nor failed in those rounds.
     unseen: Vec<String>,
+    streaks: BTreeMap<Seat, Streak>,
 }
 
 impl ChangedFiles {
@@ -50,26 +79,67 @@ impl ChangedFiles {
             self.unseen.clear();
         }
 
-        let count = |columns: &CheckColumns| FileCounts::of(columns.results().map(|result| result.verdict), reasons);
-        let by_super: Vec<FileCounts<'_>> = checked.checks.seats.iter().map(|(_, columns)| count(columns)).collect();
-        let most_replies = by_super.iter().map(|counts| counts.replies).max().unwrap_or(0);
+        let mut by_super = Vec::new();
+        for (seat, columns) in &checked.checks.seats {
+            let counts = FileCounts::of(columns.results().map(|result| result.verdict), reasons);
+            let passes = columns.results().filter(|result| result.verdict.outcome == CheckOutcome::Passed).count();
+            by_super.push((*seat, 2 * passes > counts.replies, counts));
+        }
 
         // A super that has only a few of the followers cannot speak for the network.
-        let mut has_failed = false;
-        for counts in by_super.iter().filter(|counts| 2 * counts.replies > most_replies) {
+        let most_replies = by_super.iter().map(|(.., counts)| counts.replies).max().unwrap_or(0);
+        by_super.retain(|(.., counts)| 2 * counts.replies > most_replies);
+        let has_any_passed = by_super.iter().any(|(_, has_passed, _)| *has_passed);
+
+        self.streaks.retain(|seat, _| state.meta.seats.iter().any(|row| row.seat == *seat));
+        for (seat, has_passed, counts) in &by_super {
             if let Some(path) = counts.mostly_changed() {
-                match self.last_failed.iter_mut().find(|(known, _)| known == path) {
-                    Some((_, round)) => *round = self.rounds,
-                    None => self.last_failed.push((path.to_owned(), self.rounds)),
-                }
-                self.unseen.retain(|known| known != path);
-                has_failed = true;
-            } else if let Some(path) = counts.mostly_passed() {
-                self.last_failed.retain(|(known, _)| known != path);
-                self.unseen.retain(|known| known != path);
+                self.note_failure(*seat, path, has_any_passed);
+            } else if *has_passed && let Some(streak) = self.streaks.remove(seat).filter(|it| !it.is_refused()) {
+                streak.paths.iter().for_each(|path| self.blame(path));
             }
         }
-        has_failed
+        by_super.iter().filter_map(|(.., counts)| counts.mostly_passed()).for_each(|path| self.note_pass(path));
+        by_super.iter().any(|(.., counts)| counts.mostly_changed().is_some())
+    }
+
+    fn note_failure(&mut self, seat: Seat, path: &str, has_other_passed: bool) {
+        let streak = self.streaks.entry(seat).or_default();
+        streak.rounds_with_other_passes = streak.rounds_with_other_passes.saturating_add(has_other_passed.into());
+
+        // A file that is blamed already explains the failure.
+        if streak.rounds_with_other_passes == 0 || self.last_failed.iter().any(|(known, _)| known == path) {
+            self.blame(path);
+        } else {
+            streak.paths.insert(path.to_owned());
+        }
+    }
+
+    fn note_pass(&mut self, path: &str) {
+        self.last_failed.retain(|(known, _)| known != path);
+        self.unseen.retain(|known| known != path);
+        for streak in self.streaks.values_mut() {
+            streak.is_refuted |= streak.paths.remove(path);
+        }
+    }
+
+    fn blame(&mut self, path: &str) {
+        match self.last_failed.iter_mut().find(|(known, _)| known == path) {
+            Some((_, round)) => *round = self.rounds,
+            None => self.last_failed.push((path.to_owned(), self.rounds)),
+        }
+        self.unseen.retain(|known| known != path);
+    }
+
+    /// The alerts about the supers that get no file, while the others do.
+    pub(super) fn refused_supers(&self, state: &State) -> Vec<Alert> {
+        let refused = self.streaks.iter().filter(|(_, streak)| streak.is_refused());
+        refused.map(|(seat, _)| refusal_alert(&super_name(state, *seat))).collect()
+    }
+
+    /// The supers that got no file lately, so they may be refused.
+    pub(super) fn failing_supers(&self) -> impl Iterator<Item = Seat> {
+        self.streaks.keys().copied()
     }
 
     /// What the alerts would be about that this super can neither raise nor rule out yet.
@@ -77,7 +147,13 @@ impl ChangedFiles {
         let may_have_further = !self.unseen.is_empty() && self.unseen.len() + self.last_failed.len() > NAMED_FILES;
         // After a start, the files fail in another order, so one that had its own alert can be among the further ones.
         let further = self.last_failed.iter().skip(NAMED_FILES).map(|(path, _)| path);
-        self.unseen.iter().chain(further).map(String::as_str).chain(may_have_further.then_some(FURTHER_FILES))
+        let unblamed = self.streaks.values().flat_map(|streak| &streak.paths);
+        self.unseen
+            .iter()
+            .chain(further)
+            .chain(unblamed)
+            .map(String::as_str)
+            .chain(may_have_further.then_some(FURTHER_FILES))
     }
 
     /// Each file has its own alert, because hooks get no message about an alert whose text changes.
@@ -91,6 +167,15 @@ impl ChangedFiles {
         }
         alerts
     }
+}
+
+fn refusal_alert(name: &str) -> Alert {
+    let alert = AlertCode::ChecksDisagree.alert(
+        format!("most mirrors refuse {name} the files that other supers get"),
+        "check that super's `checks.secret_file`, and whether the mirrors or a proxy block its address; `pingward check URL` \
+         there tries a service",
+    );
+    alert.about(name)
 }
 
 fn alert(files: &str) -> Alert {

@@ -30,7 +30,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::driver::Driver;
 use super::elapsed_us;
 use crate::connected_followers::ConnectedFollowers;
-use crate::rounds::leader::STACK_BYTES;
+use crate::policy_manager::STACK_BYTES;
 
 /// Carries out checks.
 #[derive(Default)]

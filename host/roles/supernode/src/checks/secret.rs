@@ -1,12 +1,11 @@
 //! Loads this super's secret for checks, and examines how a new check uses it.
 
 use config::{Config, SecretFileError, read_secret};
-use kernel::checks::exchange::{self, Request, Seed};
 use kernel::checks::secret::PLACEHOLDER;
-use net::cluster_time::system_time_ms;
 use policy::PreparedPolicy;
 
 use super::Checker;
+use crate::policy_manager::sample_request;
 
 /// The endings of the names of headers that usually carry a credential.
 const CREDENTIAL_HEADERS: [&str; 7] = ["authorization", "auth", "cookie", "key", "password", "secret", "token"];
@@ -43,12 +42,6 @@ impl Checker {
         }
         warnings
     }
-}
-
-pub(crate) async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
-    let config = config.to_owned();
-    let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]).result;
-    tokio::task::spawn_blocking(prepare).await.ok()?.ok()?.pop()
 }
 
 #[cfg(test)]

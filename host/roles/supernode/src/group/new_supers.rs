@@ -1,4 +1,4 @@
-//! Learns what has happened to the group while this super was away: new supers, and restores.
+//! Learns what has happened to the group while this super was away: new supers, restores, and its own removal.
 //!
 //! A super accepts entries only from a leader that its log or its config names. A leader that joined later is in
 //! neither, and only that leader could bring the log up to date. So a super without a leader asks the voters for the
@@ -6,6 +6,8 @@
 //!
 //! A super that has restored a backup no longer answers its old group. If the others are a majority, they would go on as
 //! a second cluster. So each super also asks the members that do not answer.
+//!
+//! The group refuses the calls of a removed super, so one that was down at its removal learns of it only here.
 
 use std::time::Duration;
 
@@ -53,12 +55,13 @@ async fn ask_supers(group: &Group, connector: &SuperConnector, key: &NodeKey) {
 
     let mut has_answer = false;
     let mut answers = describe_all(key, voters.map(|member| (member.key, member.address.clone())).collect());
-    while let Some((node, theirs, supers)) = answers.next().await {
+    while let Some((node, theirs, description)) = answers.next().await {
         if own().is_some_and(|own| own.is_replaced_by(&theirs)) {
             group.exclude_as_replaced(node, theirs.cluster);
         } else if !has_leader && own().is_none_or(|own| own.cluster == theirs.cluster) {
             has_answer = true;
-            add_supers(group, connector, &supers);
+            group.exclude_if_removed(description.replicas_at, &description.replicas);
+            add_supers(group, connector, &description.supers);
         }
     }
     if has_leader || has_answer {
@@ -67,9 +70,9 @@ async fn ask_supers(group: &Group, connector: &SuperConnector, key: &NodeKey) {
 
     // The config may still name a removed super. So its word counts only if no voter answers, and excludes nobody.
     let mut answers = describe_all(key, connector.supers());
-    while let Some((_, theirs, supers)) = answers.next().await {
+    while let Some((_, theirs, description)) = answers.next().await {
         if own().is_none_or(|own| own.cluster == theirs.cluster) {
-            add_supers(group, connector, &supers);
+            add_supers(group, connector, &description.supers);
         }
     }
 }
@@ -85,8 +88,8 @@ fn add_supers(group: &Group, connector: &SuperConnector, supers: &[PeerAddress])
     }
 }
 
-/// The key of a super, its cluster, and the supers that it knows.
-type Answer = (NodeId, Lineage, Vec<PeerAddress>);
+/// The key of a super, its cluster, and all that it says about itself.
+type Answer = (NodeId, Lineage, Description);
 
 /// Asks all other supers at once, so that an address that does not answer delays no other.
 fn describe_all(key: &NodeKey, supers: Vec<(NodeId, String)>) -> impl Stream<Item = Answer> + Unpin {
@@ -98,7 +101,8 @@ fn describe_all(key: &NodeKey, supers: Vec<(NodeId, String)>) -> impl Stream<Ite
 /// `None` if the super does not answer, or has no cluster.
 async fn describe(key: &NodeKey, node: NodeId, address: String) -> Option<Answer> {
     let to = PeerAddress { key: Some(node), ..parse_address(&address).ok()? };
-    let Description { cluster, ancestors, restored_ms, supers, .. } =
+    let description =
         SetupClient::connect(key, &KnownPeers::in_memory(), &to, 0).await.ok()?.describe(None).await.ok()?;
-    Some((node, Lineage { cluster: cluster?, ancestors, restored_ms }, supers))
+    let Description { cluster, ancestors, restored_ms, .. } = description.clone();
+    Some((node, Lineage { cluster: cluster?, ancestors, restored_ms }, description))
 }

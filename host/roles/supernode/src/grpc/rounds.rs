@@ -1,4 +1,4 @@
-//! The gRPC service for messages about rounds from other supers. It passes them to the round loop's mailbox. Only
+//! The gRPC service for other supers' bulletins and messages about rounds. The latter go to the round loop's mailbox. Only
 //! supers can call it, because the server does not route other nodes' requests to it.
 
 use kernel::NodeId;
@@ -8,14 +8,15 @@ use tonic::{Request, Response, Status};
 use wire::pb::super_server::Super;
 use wire::{pb, rounds};
 
+use crate::bulletins::Bulletins;
 use crate::mailbox::RoundMessage;
 
 /// The gRPC service.
 pub type RoundsServer = pb::super_server::SuperServer<RoundsService>;
 
-/// Creates the service, which passes all messages to `mailbox`.
-pub fn server(mailbox: mpsc::Sender<RoundMessage>) -> RoundsServer {
-    RoundsServer::new(RoundsService { mailbox })
+/// Creates the service.
+pub fn server(mailbox: mpsc::Sender<RoundMessage>, bulletins: Bulletins) -> RoundsServer {
+    RoundsServer::new(RoundsService { mailbox, bulletins })
         .max_decoding_message_size(rounds::MESSAGE_BYTES)
         .max_encoding_message_size(rounds::MESSAGE_BYTES)
 }
@@ -24,6 +25,7 @@ pub fn server(mailbox: mpsc::Sender<RoundMessage>) -> RoundsServer {
 #[derive(Clone, Debug)]
 pub struct RoundsService {
     mailbox: mpsc::Sender<RoundMessage>,
+    bulletins: Bulletins,
 }
 
 impl RoundsService {
@@ -41,6 +43,7 @@ wire::service! {
     impl Super => RoundsService {
         fn open(pb::OpenRequest) -> pb::OpenAnswer;
         fn report(pb::ReportRequest) -> pb::ReportAnswer;
+        fn share(pb::Bulletins) -> pb::Bulletins;
     }
 }
 
@@ -64,5 +67,11 @@ impl RoundsService {
         self.send(RoundMessage::Report { signed: Box::new(signed), accepted }).await?;
         let taken = answer.await.map_err(|_| Status::unavailable("this super is stopping"))?;
         Ok(Response::new(pb::ReportAnswer { taken }))
+    }
+
+    async fn share(&self, request: Request<pb::Bulletins>) -> Result<Response<pb::Bulletins>, Status> {
+        let answer = self.bulletins.write();
+        self.bulletins.receive(request.into_inner()).map_err(|error| Status::invalid_argument(error.to_string()))?;
+        Ok(Response::new(answer))
     }
 }

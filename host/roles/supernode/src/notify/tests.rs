@@ -169,13 +169,18 @@ async fn run_with_hooks(
     let accepted = Arc::new(Mutex::new([Vec::new(), Vec::new()]));
     for (hook, works) in works.into_iter().enumerate() {
         let accepted = Arc::clone(&accepted);
-        notifier.add_hook(hook.to_string(), Some(folder.join(hook.to_string())), move |message: Arc<Message>| {
-            if !works {
-                return ready(Err(FailureKind::Temporary.error("busy")));
-            }
-            accepted.lock().unwrap()[hook].extend(message.notifications.iter().map(|it| it.kind));
-            ready(Ok(()))
-        });
+        notifier.add_hook(
+            "webhook",
+            hook.to_string(),
+            Some(folder.join(hook.to_string())),
+            move |message: Arc<Message>| {
+                if !works {
+                    return ready(Err(FailureKind::Temporary.error("busy")));
+                }
+                accepted.lock().unwrap()[hook].extend(message.notifications.iter().map(|it| it.kind));
+                ready(Ok(()))
+            },
+        );
     }
 
     let mut reporter = Reporter::new("super".into(), open.clone(), notifier.sink().unwrap());

@@ -10,7 +10,7 @@ use server::NotLoaded;
 
 use super::config_file::{LoadedFile, command_for};
 use super::{Obstacle, PolicyManager, ProposalResult, Waiting, describe_rejection};
-use crate::alerts::Findings;
+use crate::findings::Findings;
 
 /// A busy machine can take this long to compile a large component.
 const STAGING_TIME: Duration = Duration::from_secs(300);

@@ -5,17 +5,19 @@ use std::time::{Duration, Instant};
 
 use config::{Component, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
+use kernel::checks::exchange::{self, Request, Seed};
 use kernel::checks::instructions::Instructions;
 use kernel::policies::decide::{LimitSettings, Slot};
 use kernel::policies::handover::Handover;
 use kernel::policies::schema::MemorySchema;
 use kernel::policies::upload::{feature_for_size, is_large};
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
+use net::cluster_time::system_time_ms;
+use policy::PreparedPolicy;
 use policy::{Admitted, Findings, admit_for_cluster};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Waiting, ignore_retryable};
-use crate::checks::secret::sample_request;
 
 /// How long a swap waits until enough supers and validators have compiled its policy.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -253,4 +255,11 @@ pub(super) fn unexpected_reply(step: &'static str, reply: &Reply) -> PolicyError
 
 pub(super) fn digest_of(bytes: &[u8], config: &str) -> Digest {
     Digest::of_policy(Digest::of(bytes), Digest::of(config.as_bytes()))
+}
+
+/// A request that a check would send, which shows what it needs of a super.
+pub(crate) async fn sample_request(check: PreparedPolicy, config: &str) -> Option<Request> {
+    let config = config.to_owned();
+    let prepare = move || exchange::prepare(&check, &config, system_time_ms(), &[Seed::default()]).result;
+    tokio::task::spawn_blocking(prepare).await.ok()?.ok()?.pop()
 }

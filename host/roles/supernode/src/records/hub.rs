@@ -29,14 +29,16 @@ use rest::bus::Events;
 use storage::ValidatorStorage;
 use stream::{SentState, SharedBatches, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
+pub use wire::bulletin::CollectorFailure;
 use wire::records::{FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
-use crate::alerts::OtherCluster;
+use crate::bulletins::Bulletins;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
+use crate::other_cluster::OtherCluster;
 
 /// Maximum number of messages that wait for one validator. It is enough for all batches in progress, their collector
 /// assignments and some seals. A validator that exceeds it is disconnected, and receives everything again when it
@@ -61,22 +63,16 @@ struct Inner {
     changed: Notify,
     /// Lock this last, after the streams and the state.
     collectors: Mutex<Collectors>,
-    stuck: watch::Sender<Vec<u64>>,
-    /// Why the last collector of each unsealed batch failed. Only the leader knows this.
+    /// A batch stays stuck until it is sealed, also if its collectors start anew, or another super leads.
+    stuck: Mutex<BTreeSet<u64>>,
+    /// Why the last collector of each unsealed batch failed.
     unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
     /// What each validator of the set has reported last. It stays when the stream ends.
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
     /// When each validator's last message arrived. It stays when the stream ends.
     last_messages: Mutex<BTreeMap<NodeId, Instant>>,
     other_cluster: OtherCluster,
-}
-
-/// Why the last collector of a batch got no quorum.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CollectorFailure {
-    pub collector: NodeId,
-    /// Which signatures are missing, and why.
-    pub reason: String,
+    bulletins: Bulletins,
 }
 
 /// An accepted stream. Dropping it disconnects the validator from the hub.
@@ -108,11 +104,12 @@ impl Hub {
             attached: Mutex::default(),
             changed: Notify::new(),
             collectors: Mutex::default(),
-            stuck: watch::Sender::new(Vec::new()),
+            stuck: Mutex::default(),
             unsealed: Mutex::default(),
             storage: Mutex::default(),
             last_messages: Mutex::default(),
             other_cluster: OtherCluster::default(),
+            bulletins: Bulletins::new(node),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -122,17 +119,22 @@ impl Hub {
         &self.inner.other_cluster
     }
 
+    /// What the supers tell each other. Unless this super leads, it learns there why batches wait.
+    pub fn bulletins(&self) -> &Bulletins {
+        &self.inner.bulletins
+    }
+
     fn attached(&self) -> parking_lot::MutexGuard<'_, BTreeMap<NodeId, ValidatorStream>> {
         self.inner.attached.lock()
     }
 
-    /// The batches without a quorum after `records.stuck_turns` failed turns of the whole validator set; always empty
-    /// on supers other than the leader.
+    /// The batches without a quorum after `records.stuck_turns` failed turns of the whole validator set, as the leader
+    /// has found them.
     pub fn stuck(&self) -> Vec<u64> {
-        self.inner.stuck.borrow().clone()
+        self.inner.stuck.lock().iter().copied().collect()
     }
 
-    /// Why batches are not sealed yet, by batch; always empty on supers other than the leader.
+    /// Why batches are not sealed yet, by batch, as the leader has found it.
     pub fn unsealed(&self) -> BTreeMap<u64, CollectorFailure> {
         self.inner.unsealed.lock().clone()
     }
@@ -364,8 +366,10 @@ impl Hub {
             };
             if !leads {
                 *self.inner.collectors.lock() = Collectors::default();
-                self.inner.stuck.send_if_modified(|stuck| !std::mem::take(stuck).is_empty());
-                self.inner.unsealed.lock().clear();
+                if let Some(leader) = self.bulletins().of_other_leader() {
+                    *self.inner.stuck.lock() = leader.stuck.iter().copied().collect();
+                    self.inner.unsealed.lock().clone_from(&leader.unsealed);
+                }
             }
 
             let delay = self.update_streams(leads, started, &events, &metrics);
@@ -398,8 +402,12 @@ impl Hub {
 
             let validators: Attached<'_> = attached.iter().map(|(node, stream)| (*node, &stream.lost)).collect();
             let steps = if leads { self.inner.collectors.lock().tick(now_us, state, &validators) } else { Vec::new() };
-            let mut unsealed = self.inner.unsealed.lock();
-            unsealed.retain(|batch, _| state.record_index.pending.contains(batch));
+            let newly_stuck: Vec<u64> = self.inner.collectors.lock().stuck().collect();
+            let mut stuck = self.inner.stuck.lock();
+            stuck.extend(newly_stuck);
+            stuck.retain(|batch| state.record_index.pending.contains(batch));
+            self.inner.unsealed.lock().retain(|batch, _| state.record_index.pending.contains(batch));
+
             metrics.records_pending.set(i64::try_from(state.record_index.pending.len()).unwrap_or(i64::MAX));
             (steps, state.meta.settings.turn_ms)
         });
@@ -430,14 +438,6 @@ impl Hub {
                 }
             }
         }
-        drop(attached);
-
-        let stuck: Vec<u64> = self.inner.collectors.lock().stuck().collect();
-        self.inner.stuck.send_if_modified(|known| {
-            let has_changed = *known != stuck;
-            *known = stuck;
-            has_changed
-        });
 
         (Duration::from_millis(turn_ms) / CHECKS_PER_TURN).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL)
     }
@@ -465,7 +465,7 @@ pub(crate) fn stuck_hint(level: FeatureLevel, has_lost_history: bool, batch: u64
 
     let batches = if level.has(Feature::RetryAllBatches) { "--all".into() } else { batch.to_string() };
     format!(
-        "`pingward validators list` shows why. Correct that, and upgrade any super or validator of an earlier release. \
+        "`pingward validators list` shows why. Correct that; if it names no cause, upgrade the nodes of earlier releases. \
          If records still wait, run `pingward record retry {batches}`"
     )
 }

@@ -39,17 +39,19 @@ use policy::{PreparedPolicy, Purpose};
 use rest::bus::Events;
 use tokio::sync::oneshot;
 
-use crate::alerts::divergence::{DISPUTE_HINT, DISPUTE_SUMMARY};
 use crate::group::{Group, GroupError, Leadership};
 use crate::metrics::SuperMetrics;
-use crate::policy_manager::PolicyManager;
+use crate::policy_manager::{PolicyManager, STACK_BYTES};
 use crate::rounds::main_loop::{Supernode, TaskResult};
 use crate::rounds::unprepared::UnpreparedLeader;
 
-/// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
-pub(crate) const STACK_BYTES: usize = 8 << 20;
 /// Wait before a rejected settlement is retried, µs.
 const RETRY_US: u64 = 50_000;
+
+pub(crate) const DISPUTE_SUMMARY: &str =
+    "the supers have different states, and none has a majority: no round is settled, and no points are spent";
+pub(crate) const DISPUTE_HINT: &str = "start the supers that are down. If that does not end it, compare `pingward rewards \
+                                       --read local` on each super, and `pingward cluster remove` the wrong ones";
 
 /// What a super needs while it leads.
 #[derive(Default)]

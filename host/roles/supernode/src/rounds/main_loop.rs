@@ -40,7 +40,6 @@ use super::hello::Reception;
 use super::leader::Leading;
 use super::peers::Peers;
 use super::services::NewServices;
-use crate::alerts::{LinkWatch, LoadWatch};
 use crate::checks::{Checker, RunningChecks};
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
@@ -50,6 +49,8 @@ use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
 use crate::refused_members::RefusedMembers;
+use crate::rounds::link_watch::LinkWatch;
+use crate::rounds::load_watch::LoadWatch;
 
 mod changes;
 mod messages;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::checks::report::PartialChecks;
+use kernel::checks::result::CheckOutcome;
 use kernel::checks::walk::CheckPlan;
 use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
@@ -173,7 +174,12 @@ impl Supernode {
 
         // The alert promises an excuse that earlier levels do not give.
         let no_doubts = Doubts::default();
-        self.link_watch.note_round(if self.known.level.has(Feature::LinkDoubts) { doubts } else { &no_doubts });
+        let doubts = if self.known.level.has(Feature::LinkDoubts) { doubts } else { &no_doubts };
+        let mut results = partial.checks.iter().flat_map(|checks| checks.columns.results());
+        let has_reply =
+            results.any(|result| result.verdict.is_by_component() || result.verdict.outcome == CheckOutcome::Passed);
+        let has_nodes = partial.answered.count() > 0 || has_reply || !self.hub.streams().is_empty();
+        self.link_watch.note_round(doubts, has_nodes, self.group.now_ms());
         if *has_reconnected {
             tracing::info!(
                 "followers answer again after this super was disconnected; they have a grace period to reconnect"

@@ -1,30 +1,35 @@
-//! Sends messages about rounds to other supers: announcements of new rounds, and partial reports.
+//! Sends messages to other supers: announcements of new rounds, partial reports, and bulletins.
 //!
-//! Messages are lost with their connections, so each is repeated until it is answered or the round is over. Receivers
+//! Messages are lost with their connections, so each about a round is repeated until it is answered or the round is over. Receivers
 //! ignore duplicates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kernel::NodeId;
 use kernel::round::{OpenRound, SignedPartialReport};
 use parking_lot::Mutex;
 use raft::{Connector, Lane};
 use store::Replica;
-use tokio::time::{sleep, timeout};
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 use wire::pb::super_client::SuperClient;
 use wire::rounds;
 
+use crate::bulletins::Bulletins;
 use crate::group::Group;
 
 /// Maximum number of cached connections: one for each super that may exist during a membership change.
 const CHANNELS: usize = raft::REPLICAS;
 /// After a failed attempt, the next one waits for this fraction of the timeout.
 const RETRY_DIVISOR: u32 = 8;
+/// Time between two exchanges of bulletins with one super, and the limit of each.
+const SHARE_INTERVAL: Duration = Duration::from_secs(1);
+const SHARE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The other supers of a group. Clones share their connections.
 #[derive(Clone)]
@@ -74,6 +79,40 @@ impl Peers {
             async move { client?.report(report).await.map(|answer| answer.into_inner().taken) }
         };
         self.retry_until_over(open, within, send).await;
+    }
+
+    /// Exchanges bulletins with all other members. One that does not answer delays no other. Never returns.
+    pub async fn share_bulletins(self, own_key: NodeId, bulletins: Bulletins) {
+        let mut ticks = interval(SHARE_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut exchanges = FuturesUnordered::new();
+        let mut busy = BTreeSet::from([own_key]);
+
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => {
+                    // A super that waits to be added knows no members.
+                    for member in self.group.members().into_iter().flatten().filter(|member| busy.insert(member.key)) {
+                        exchanges.push(self.share_with(member.key, &bulletins));
+                    }
+                }
+                Some(done) = exchanges.next() => {
+                    busy.remove(&done);
+                }
+            }
+        }
+    }
+
+    /// Returns `to`. The status names each super whose bulletin is missing, so a failure needs no warning.
+    async fn share_with(&self, to: NodeId, bulletins: &Bulletins) -> NodeId {
+        let exchange = async {
+            let answer = self.client(to)?.share(bulletins.write()).await?;
+            bulletins.receive(answer.into_inner()).map_err(|error| Status::invalid_argument(error.to_string()))
+        };
+        if let Ok(Err(error)) = timeout(SHARE_TIMEOUT, exchange).await {
+            tracing::trace!(%to, %error, "no bulletins from a super");
+        }
+        to
     }
 
     async fn retry_until_over<F>(&self, open: OpenRound, within: Duration, send: impl Fn() -> F)

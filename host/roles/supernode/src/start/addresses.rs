@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 
 use config::{Config, PeerAddress};
-use kernel::NodeId;
+use kernel::{NodeId, Super};
 use net::addresses::is_own_address;
 use net::dial::host_port;
 use net::joining::applicant::{others_are_empty, token_file};
@@ -82,14 +82,17 @@ pub fn empty_super_advice(node: NodeId, address: &str) -> String {
     )
 }
 
-/// Warns if the config file names no other super although the group has some. Such a config is right only when the
-/// cluster is created: if this super later lost its disk, it would create a second cluster.
-pub(super) fn warn_missing_supers(group: &Group, node: NodeId) {
-    let others: Vec<String> = group.read(|state| {
-        let others = state.meta.seats.iter().filter(|row| row.holder.node != node);
-        others.map(|row| format!("\"{}@{}\"", row.holder.node, row.holder.address)).collect()
-    });
-    if !others.is_empty() {
+/// Warns if the config file names none of the group's other supers. If this super lost its disk, it would then create a
+/// second cluster, or wait for supers that are gone.
+pub(super) fn warn_missing_supers(group: &Group, node: NodeId, configured: &[PeerAddress]) {
+    let mut others: Vec<Super> = group.read(|state| state.meta.seats.iter().map(|row| row.holder.clone()).collect());
+    others.retain(|other| other.node != node);
+    let is_named = others
+        .iter()
+        .any(|other| configured.iter().any(|to| to.key == Some(other.node) || host_port(to) == other.address));
+
+    if !others.is_empty() && !is_named {
+        let others: Vec<String> = others.iter().map(|other| format!("\"{}@{}\"", other.node, other.address)).collect();
         tracing::warn!(
             supers = format!("[{}]", others.join(", ")),
             "cluster.supers in the config file names no other super of the group. Add these: then this super waits \

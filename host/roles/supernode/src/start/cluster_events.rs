@@ -14,12 +14,14 @@ use tokio_util::sync::CancellationToken;
 use crate::alerts::suspect_hint;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
+use crate::rounds::link_watch::LinkWatch;
 
 /// Publishes the cluster's events in the node's event stream, and counts them in the metrics.
 pub(super) async fn publish_cluster_events(
     group: Group,
     events: Events,
     metrics: Arc<SuperMetrics>,
+    link_watch: LinkWatch,
     draining: CancellationToken,
 ) {
     let mut cluster_events = group.events();
@@ -36,6 +38,11 @@ pub(super) async fn publish_cluster_events(
                 if let ClusterEvent::Round(record) = &*event {
                     causes = record.guard_result.causes;
                     log_changed_fee(&group, &mut fee);
+                }
+                if let ClusterEvent::Changed(change) = &*event
+                    && change.about() == Some(ChangeSubject::TrustedPresence)
+                {
+                    link_watch.accept(change.now_ms);
                 }
                 if let ClusterEvent::AskOperator { round, rounds } = &*event {
                     let causes_text = cause_names(causes).collect::<Vec<_>>().join(", ");

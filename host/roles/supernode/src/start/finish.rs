@@ -118,9 +118,7 @@ impl Startup {
         }
 
         self.update_own_address().await;
-        if replica.addresses.is_alone() {
-            addresses::warn_missing_supers(&part.group, part.node);
-        }
+        addresses::warn_missing_supers(&part.group, part.node, &replica.addresses.others);
 
         if let Some(marker) = &replica.marker {
             let cluster = part.group.read(|state| state.meta.cluster.clone());

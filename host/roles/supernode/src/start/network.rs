@@ -73,7 +73,7 @@ pub(super) fn serve(
             .with(statements)
             .with(setup)
             .with_time(move || clock.certain_now_ms()),
-        supers: Some(super_services(group, connector, supers_tx)),
+        supers: Some(super_services(part, connector, supers_tx)),
     };
 
     let served = grpc::serve(listener, gate, tls::super_config(&base.key)?, services, draining.clone());
@@ -86,16 +86,17 @@ pub(super) fn serve(
 
 /// The services for the other supers.
 fn super_services(
-    group: &Group,
+    part: &SuperPart,
     connector: &SuperConnector,
     super_messages_tx: mpsc::Sender<RoundMessage>,
 ) -> SuperServices {
+    let group = &part.group;
     let learned = connector.learned();
     let members = group.clone();
     let connector = connector.clone();
     SuperServices {
         raft: group.server(),
-        rounds: rounds::server(super_messages_tx),
+        rounds: rounds::server(super_messages_tx, part.hub.bulletins().clone()),
         is_super: Arc::new(move |key| connector.admits(key) || members.has_member(key)),
         stop: group.stopped(),
         learned,

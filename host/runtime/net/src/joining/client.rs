@@ -59,6 +59,9 @@ pub struct Description {
     pub restored_ms: u64,
     /// How far the cluster includes each incarnation; empty from releases before 0.11.0.
     pub log_ends: Vec<LogEnd>,
+    /// The replica ids of the group's members, and the index of the committed entry that lists them; 0 if unknown.
+    pub replicas: Vec<u64>,
+    pub replicas_at: u64,
     /// The cluster's time, ms since 1970.
     pub time_ms: u64,
     /// How far this machine's clock is ahead of the cluster's time, ms.
@@ -156,6 +159,8 @@ impl SetupClient {
                     .filter_map(|bytes| bytes.try_into().ok().map(Genesis))
                     .collect(),
                 restored_ms: answer.restored_ms,
+                replicas: answer.replicas,
+                replicas_at: answer.replicas_at,
                 log_ends: answer.log_ends.into_iter().map(read_log_end).collect::<Option<_>>().ok_or_else(invalid)?,
                 round_trip: call_back_port.is_none().then(|| start.elapsed()),
                 public_url: parse_public_url(&answer.public_url).ok(),

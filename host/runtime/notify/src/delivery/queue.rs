@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use config::Audience;
@@ -16,7 +16,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::backlog::{BATCH, Backlog};
-use super::{AlertStatus, DeliveryError, FailureKind, Message};
+use super::{AlertStatus, DeliveryError, FailureKind, HookState, Message};
 use crate::{Kind, Notification};
 
 /// How long symptoms wait for a message with a text.
@@ -31,6 +31,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 pub const ATTEMPTS: u32 = 20;
 /// From this attempt on, the size of a large message is a suspected cause of its failures.
 const SIZE_SUSPECTED_FROM: u32 = 4;
+/// A hook counts as failing after this many failed attempts in a row, which outlast the restart of a receiver.
+const FAILING_FROM: u32 = 4;
 /// The end of an alert is repeated in this number of messages, which take about a day. Without a limit, an end that
 /// makes the hook fail would block it for ever.
 pub const END_REPEATS: u32 = 24;
@@ -41,15 +43,32 @@ pub struct Queue {
     audience: Audience,
     file: Mutex<JsonFile>,
     is_unsaved: AtomicBool,
+    /// Failed attempts since the last delivery.
+    failures: AtomicU32,
 }
 
 impl Queue {
     /// Continues with the notifications in the file.
     pub fn open(path: Option<PathBuf>, audience: Audience) -> Self {
         let (file, stored) = JsonFile::open(path);
-        let backlog = watch::Sender::new(Backlog::from_stored(stored, audience));
+        let backlog = Backlog::from_stored(stored, audience);
+        // What the last run has left may show a failing hook.
+        let failures = u32::from(backlog.has_news() || backlog.paused_alerts().next().is_some()).into();
 
-        Self { backlog, audience, file: file.into(), is_unsaved: true.into() }
+        Self { backlog: watch::Sender::new(backlog), audience, file: file.into(), is_unsaved: true.into(), failures }
+    }
+
+    pub fn state(&self) -> HookState {
+        match self.failures.load(Ordering::Relaxed) {
+            0 => HookState::Working,
+            FAILING_FROM.. => HookState::Failing,
+            _ => HookState::Unknown,
+        }
+    }
+
+    fn note_attempt(&self, has_failed: bool) {
+        let failures = if has_failed { self.failures.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
+        self.failures.store(failures, Ordering::Relaxed);
     }
 
     /// Adds a notification without waiting.
@@ -135,13 +154,16 @@ impl Queue {
         let mut delay = RetryDelay::new(PAUSE, MAX_RETRY_DELAY);
 
         for number in 1..=ATTEMPTS {
-            let Err(error) = self.attempt_news(hook, attempt, number).await else { return };
+            let result = self.attempt_news(hook, attempt, number).await;
+            self.note_attempt(result.is_err());
+            let Err(error) = result else { return };
 
             let is_refused = error.kind == FailureKind::Refused;
             if is_refused || number == ATTEMPTS {
                 let message = self.in_flight();
                 let count = message.notifications.len();
                 tracing::error!(hook, count, error = error.message, "cannot deliver notifications; dropping them");
+                self.failures.fetch_max(FAILING_FROM, Ordering::Relaxed);
 
                 let repeated = if is_refused { BTreeSet::new() } else { repeated_ids(&message) };
                 return self.change(|backlog| backlog.end_undelivered(|it| repeated.contains(it.id.as_str())));
@@ -211,13 +233,17 @@ impl Queue {
         self.change(Backlog::begin_symptoms);
 
         match attempt(self.in_flight()).await {
-            Ok(()) => self.change(Backlog::end_delivered),
+            Ok(()) => {
+                self.note_attempt(false);
+                self.change(Backlog::end_delivered);
+            }
             // This is the normal answer of a chat, so it is counted but not logged.
             Err(error) if error.kind == FailureKind::Refused => {
                 self.change(|backlog| backlog.end_undelivered(|_| false));
             }
             Err(error) => {
                 tracing::warn!(hook, error = error.message, "cannot deliver notifications without a text");
+                self.note_attempt(true);
                 self.change(|backlog| backlog.end_undelivered(|_| true));
                 return Some(error.retry_after);
             }

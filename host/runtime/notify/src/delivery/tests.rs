@@ -264,10 +264,15 @@ async fn what_was_not_delivered_is_sent_after_a_restart_and_only_then() {
         let mut notifier = Notifier::new(&NotifyConfig::default());
         let seen = Arc::new(tokio::sync::Mutex::new(Vec::new()));
         let shared = Arc::clone(&seen);
-        notifier.add_hook("test".into(), Some(folder.path().join("queue.json")), move |message: Arc<Message>| {
-            shared.try_lock().unwrap().push(message.text(TEXT_BYTES));
-            ready(answer(status))
-        });
+        notifier.add_hook(
+            "webhook",
+            "test".into(),
+            Some(folder.path().join("queue.json")),
+            move |message: Arc<Message>| {
+                shared.try_lock().unwrap().push(message.text(TEXT_BYTES));
+                ready(answer(status))
+            },
+        );
 
         let sink = notifier.sink().unwrap();
         all.into_iter().for_each(|notification| sink.send(notification));

@@ -24,6 +24,22 @@ impl Group {
         }
     }
 
+    /// The index of the committed entry that lists the members, and their replica ids; `None` before this super has joined.
+    pub fn committed_replicas(&self) -> Option<(u64, Vec<u64>)> {
+        let members =
+            Arc::clone(&self.inner.core.get()?.raft.server_metrics().borrow_watched().committed_membership_config);
+        Some((members.log_id().as_ref()?.index, members.nodes().map(|(id, _)| *id).collect()))
+    }
+
+    /// Excludes this super if the [`Self::committed_replicas`] of another voter are newer than its own, and lack it.
+    pub fn exclude_if_removed(&self, at: u64, replicas: &[u64]) {
+        let Some(core) = self.inner.core.get() else { return };
+        let known_at = core.members().log_id().as_ref().map_or(0, |place| place.index);
+        if at > known_at.max(core.id) && !replicas.contains(&core.id) {
+            core.introducer.progress.exclude(Exclusion::Removed { at, reason: String::new() });
+        }
+    }
+
     /// Waits until this super is excluded from its group.
     pub fn wait_until_excluded(&self) -> BoxFuture<'_, Exclusion> {
         Box::pin(async move {

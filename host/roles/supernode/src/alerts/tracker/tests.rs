@@ -4,7 +4,7 @@ use kernel::{NodeId, RoundId};
 use rest::metrics::Format;
 
 use super::*;
-use crate::alerts::health::tests::member;
+use crate::alerts::condition::tests::member;
 
 /// One of three supers, which checks the cluster once a second.
 pub(crate) struct TestSuper {

@@ -18,10 +18,27 @@ const CAUSES = {
   checks: "Nearly all checks of a super fail at once: test the check's config, and that super's clock and firewall.",
 };
 
-export const alertNotice = ({ code, summary, hint }) =>
-  code === "time_jumped"
-    ? html`<${Notice} key=${code} tone="warn" title=${capitalize(summary)} hint=${hint}>${actionButton(confirmTime)}<//>`
-    : html`<${Notice} tone="bad" title=${capitalize(summary)} hint=${hint} />`;
+/** The notices about the alerts of all supers that have a wanted code, and about the supers whose alerts are missing. */
+export function alertNotices(status, isWanted) {
+  const { alerts, omitted, unheard, own_view_only } = status.cluster_alerts;
+  const isForgery = ({ code }) => code === "forged_command";
+  // A dishonest super matters more than anything else on the page.
+  const wanted = alerts.filter(({ code }) => isWanted(code)).toSorted((a, b) => isForgery(b) - isForgery(a));
+  const notices = wanted.map(({ code, summary, hint, supers }) => {
+    const title = status.voters > 1 ? `On ${supers.join(", ")}: ${summary}` : capitalize(summary);
+    return code === "time_jumped"
+      ? html`<${Notice} key=${code} tone="warn" title=${title} hint=${hint}>${actionButton(confirmTime)}<//>`
+      : html`<${Notice} tone="bad" title=${title} hint=${hint} />`;
+  });
+
+  if (omitted > 0)
+    notices.push(html`<${Notice} key="omitted" tone="warn" title="${count(omitted, "further alert")} did not fit"
+      hint=${"`pingward doctor` on a super lists all its own."} />`);
+  if (unheard.length > 0)
+    notices.push(html`<${Notice} key="unheard" tone="warn" hint="There is no word of ${unheard.join(", ")}."
+      title=${own_view_only ? "This page shows only the view of this super" : "The alerts of some supers are missing"} />`);
+  return notices;
+}
 
 export const heldNotice = (slot) => html`
   <${Notice} key="held/${slot}" tone="bad" title="The ${slot} policy wants to exclude more nodes than the guardrails allow"
@@ -77,11 +94,8 @@ export function Attention({ status }) {
   const isSignedIn = useRole("auditor");
   const policies = useResource("v1/policies", { gapMs: 5_000 });
   const objections = useResource("v1/objections?open=true&sort=time&limit=1", { gapMs: 10_000 });
-  const alerts = status.alerts.filter(({ code }) => !["moves_held", "rounds_suspect"].includes(code));
-  const isForgery = ({ code }) => code === "forged_command";
   const notices = [
-    // A dishonest super matters more than anything else on the page.
-    ...alerts.toSorted((a, b) => isForgery(b) - isForgery(a)).map(alertNotice),
+    ...alertNotices(status, (code) => !["moves_held", "rounds_suspect"].includes(code)),
     ...status.held.map(heldNotice),
     ...status.refused_by.map(limitNotice),
     ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),

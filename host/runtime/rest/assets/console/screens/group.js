@@ -4,7 +4,7 @@ import { html } from "../vendor/preact.js";
 import { NONE, bytes, capitalize, count, duration, nodeName, number, short, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
-import { alertNotice } from "../parts/attention.js";
+import { alertNotices } from "../parts/attention.js";
 import { Card, Facts, Loaded, Notice, Page, Stat, badge, code, connection, nodeLink } from "../parts/basics.js";
 import { openSignIn } from "../parts/dialog.js";
 import { Table } from "../parts/table.js";
@@ -76,7 +76,7 @@ export default function Group({ status }) {
     Storage: status.storage === "memory" ? "memory: no data survives a restart" : status.storage,
   };
   return html`<${Page} title="Supers">
-    ${status.alerts.filter(({ code }) => GROUP_ALERTS.includes(code)).map(alertNotice)}
+    ${alertNotices(status, (name) => GROUP_ALERTS.includes(name))}
     ${
       versions.length > 1 &&
       html`<${Notice} tone="warn" title="The supers run different versions"

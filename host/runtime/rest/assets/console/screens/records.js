@@ -3,7 +3,7 @@
 import { html } from "../vendor/preact.js";
 import { compareTexts, count, nodeName, number, short } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { alertNotice } from "../parts/attention.js";
+import { alertNotices } from "../parts/attention.js";
 import { Card, Loaded, Notice, Page, Search, Stat, code, connection, nodeLink } from "../parts/basics.js";
 import { Refusals } from "../parts/decisions.js";
 import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
@@ -13,7 +13,7 @@ const RECORD_ALERTS = ["validators_missing", "batch_stuck", "validator_disk_low"
 const VALIDATOR_COLUMNS = {
   Validator: nodeLink,
   Key: (row) => code(short(row.node)),
-  Connection: (row) => connection(row.connected),
+  Connection: (row) => connection(row.connected_to_leader ?? row.connected),
   Stored: (row) => number(row.records_stored),
   Missing: (row) => number(row.records_missing),
 };
@@ -27,7 +27,7 @@ function Flow({ status }) {
   const note = (text) => html`<span class="muted">${text}</span>`;
   const period = set?.copies?.sealed > set?.last_sequence ? "since the restore" : "in all";
   return html`
-    ${status.alerts.filter(({ code }) => RECORD_ALERTS.includes(code)).map(alertNotice)}
+    ${alertNotices(status, (name) => RECORD_ALERTS.includes(name))}
     ${unsealed && html`<${Notice} tone="warn" title="Batch ${unsealed.batch} is not sealed yet" quote=${unsealed.reason} />`}
     <div class="stats">
       <${Stat} label="Waiting" value=${number(flow?.waiting)} note="in ${count(set?.pending_batches, "batch", "batches")}" />

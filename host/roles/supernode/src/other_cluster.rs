@@ -12,8 +12,6 @@ use kernel::{ClusterId, NodeId, State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::Attention;
-
 /// Anybody can make keys, so their number is limited.
 const MAX_NODES: usize = 100;
 /// A refused node tries again within this time.
@@ -45,12 +43,12 @@ impl OtherCluster {
 
     /// Whether each refused node has had the time to try again. Followers that answer show that this is their cluster, so
     /// the right restore needs no long wait.
-    pub(super) fn is_complete(attention: &Attention, has_answering_follower: bool) -> bool {
-        has_answering_follower || attention.time >= RETRY_PERIOD
+    pub(crate) fn is_complete(watched: Duration, has_answering_follower: bool) -> bool {
+        has_answering_follower || watched >= RETRY_PERIOD
     }
 
     /// Once the cluster has more followers of its own, strangers cannot raise this alert.
-    pub(super) fn alert(&self, state: &State) -> Option<Alert> {
+    pub(crate) fn alert(&self, state: &State) -> Option<Alert> {
         let mut nodes = self.0.lock();
         let has_joined = |node: &NodeId| state.members.contains_key(node) || state.validators.get(node).is_some();
         nodes.retain(|node, (_, last)| last.elapsed() < RETRY_WITHIN && !has_joined(node));

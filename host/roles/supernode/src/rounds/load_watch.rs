@@ -6,7 +6,7 @@ use std::sync::Arc;
 use api::view::AlertCode;
 use parking_lot::Mutex;
 
-use super::Findings;
+use crate::findings::Findings;
 
 /// The advice for a super that lags. Longer rounds spread the pings, and may wait longer for each.
 const OVERLOAD_HINT: &str = "give its machine more processor time, or make the rounds longer with \
@@ -41,7 +41,7 @@ impl LoadWatch {
         }
     }
 
-    pub(super) fn findings(&self) -> Findings {
+    pub(crate) fn findings(&self) -> Findings {
         let load = self.0.lock();
         let summary =
             format!("this super is overloaded: its pings are {} ms late, so it cannot judge nodes", load.lag_ms);

@@ -1,4 +1,4 @@
-//! The series about the checks of this super. [`health`](super::health) has those about the cluster.
+//! The series about the checks of this super. [`problems`](crate::checks::problems) has those about the cluster.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use rest::metrics::{Series, seconds};
 
-use crate::metrics::TwoLabels;
+use super::TwoLabels;
 
 /// A component may have a thousand reasons, which are too many for a label. This one stands for all of them.
 const COMPONENT: &str = "component";

@@ -1,13 +1,13 @@
 //! The cluster's condition at one moment, and the problems that it shows.
 
-use std::cmp::Ordering;
 use std::time::Duration;
 
-use api::view::{Alert, AlertCode, LOST_HISTORY_HINT};
+use api::view::{Alert, AlertCode};
 use kernel::history_reach::Reach;
 use kernel::policies::decide::Slot;
 use kernel::time::clock::OwnClock;
 use kernel::{FeatureLevel, NodeId, RoundId};
+use notify::delivery::HookState;
 use raft::{DistantMember, Member};
 use wire::statements::AuditReport;
 
@@ -15,16 +15,12 @@ use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::forgeries::SuperForgeries;
-use super::{ALERT_DELAY, Attention, Findings, Leader, OtherCluster, history};
-use crate::checks::health::CheckHealth;
+use super::{Attention, Leader, history, hooks};
+use crate::checks::problems::CheckHealth;
+use crate::findings::Findings;
+use crate::other_cluster::OtherCluster;
 use crate::policy_manager::FileAlerts;
-use crate::records::hub::stuck_hint;
 use crate::refused_members::SilentFollowers;
-
-/// Number of rounds that may pass without a settlement before this is a problem, in addition to [`ALERT_DELAY`].
-const LATE_ROUNDS: u32 = 3;
-/// Number of log entries that a voter may lack before this is a problem.
-const MAX_LAG: u64 = 1_000;
 
 /// The cluster's condition at one moment, as one super knows it.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +43,10 @@ pub struct Health {
     pub interval: Duration,
     /// The set of validators: the display name of each, and whether it is connected to this super.
     pub validators: Vec<(String, bool)>,
+    /// The number of validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
+    pub leaders_validators: Option<usize>,
+    /// Whether this super votes, and any super has a quorum of validators.
+    pub has_other_super_quorum: bool,
     /// Number of signatures that seal a batch.
     pub quorum: usize,
     pub copies: CopiesHealth,
@@ -54,7 +54,7 @@ pub struct Health {
     pub low_disks: Vec<String>,
     /// Whether a validator of the set has not told this process about its disk.
     pub has_unknown_disk: bool,
-    /// Batches without enough signatures; only the leader knows them.
+    /// Batches without enough signatures, as the leader has found them.
     pub stuck_batches: Vec<u64>,
     /// The oldest and the newest batch that is ordered but not sealed.
     pub unsealed_batches: Option<(u64, u64)>,
@@ -109,6 +109,8 @@ pub struct Health {
     pub is_history_judged: bool,
     pub expiring_certificate: Option<Alert>,
     pub expiring_tokens: Vec<Alert>,
+    /// The kind of each hook, and how its deliveries go.
+    pub hooks: Vec<(&'static str, HookState)>,
 }
 
 impl Health {
@@ -117,6 +119,11 @@ impl Health {
         let voters = || self.members.iter().filter(|member| member.voter);
         let known: Option<Vec<bool>> = voters().map(|member| member.reachable).collect();
         (voters().count(), known.map(|known| known.into_iter().filter(|answers| *answers).count()))
+    }
+
+    /// The number of validators that are connected to this super.
+    pub fn connected_validators(&self) -> usize {
+        self.validators.iter().filter(|(_, is_connected)| *is_connected).count()
     }
 
     /// Describes the loss of the majority, if fewer supers answer than are needed.
@@ -163,10 +170,14 @@ impl Health {
         all.report_all(AlertCode::LargeOutage, self.large_outages.iter().cloned());
         all.merge(&self.decision_findings());
         all.merge(&self.doubted_paths);
+        self.push_avoided_alert(&mut all, attention);
         all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
         all.rule_out_others(AlertCode::MembersRefused, attention.retries.is_over());
         all.extend(self.other_cluster.clone());
-        all.rule_out_others(AlertCode::OtherCluster, OtherCluster::is_complete(attention, self.has_answering_follower));
+        all.rule_out_others(
+            AlertCode::OtherCluster,
+            OtherCluster::is_complete(attention.time, self.has_answering_follower),
+        );
 
         all.merge(&self.config_files.findings());
         all.merge(&self.checks.findings());
@@ -183,174 +194,8 @@ impl Health {
         }
         all.rule_out_others(AlertCode::NoMajority, self.leadership() != Leader::Unknown);
         all.report_all(AlertCode::CertificateExpiring, self.expiring_certificate.clone());
+        all.merge(&hooks::findings(&self.hooks));
         all
-    }
-
-    /// Adds the alerts about other supers that are silent, behind or distant.
-    fn push_super_alerts(&self, all: &mut Findings) {
-        all.rule_out_others(AlertCode::SuperSilent, true);
-        all.rule_out_others(AlertCode::SuperBehind, true);
-        for member @ Member { replica, reachable, .. } in &self.members {
-            // A silent super that has diverged gets the worse alert.
-            let is_judged = reachable.is_some_and(|answers| answers || !member.diverged);
-            all.note_node(AlertCode::SuperSilent, replica, member.display_name(), is_judged);
-            let has_lag = *reachable == Some(true) && known_lag(member).is_some();
-            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), has_lag);
-        }
-
-        for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
-            if member.copying {
-                all.extend(copying_alert(member));
-                continue;
-            }
-
-            let name = member.display_name();
-            let if_lost = match self.lost_majority() {
-                Some(_) => "it cannot be replaced without a majority".to_owned(),
-                None => format!(
-                    "if its data is lost, follow \"Replace a super\" in the manual: start it with an empty data folder, \
-                     and run the two commands that it logs. Only if its key is lost too, first run `pingward cluster \
-                     remove {name}`"
-                ),
-            };
-            let hint = format!(
-                "start it again; if it runs, its log says how to repair it; {if_lost}. `pingward cluster members` shows all"
-            );
-            let alert =
-                AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
-            all.push(about_super(alert, member));
-        }
-
-        for member in self.members.iter().filter(|member| member.voter && member.reachable == Some(true)) {
-            if known_lag(member).is_some_and(|lag| lag > MAX_LAG) {
-                let name = member.display_name();
-                let alert = AlertCode::SuperBehind.alert(
-                    format!(
-                        "the super {name} at {} answers, but lacks more than {MAX_LAG} log entries",
-                        member.address
-                    ),
-                    "check its log, its disk and its network; `pingward cluster members` shows whether it catches up",
-                );
-                all.push(about_super(alert, member));
-            }
-        }
-
-        // The leader can report that a super answers before this one has connected to it.
-        let do_all_answer = self.members.iter().all(|member| member.reachable == Some(true));
-        all.rule_out_others(AlertCode::SuperDistant, do_all_answer && self.has_measured_voters);
-        if let Some(DistantMember { replica, round_trip, needed_heartbeat }) = &self.distant_member {
-            let address = &replica.address;
-            let ms = round_trip.as_millis();
-            all.push(AlertCode::SuperDistant.alert(
-                format!("a round trip to the super at {address} takes {ms} ms, so elections can fail"),
-                format!(
-                    "set cluster.heartbeat_ms = {} in the config of all supers, and restart them one by one",
-                    needed_heartbeat.as_millis()
-                ),
-            ));
-        }
-    }
-
-    /// Adds the alerts about this super's part in its group.
-    fn push_group_alerts(&self, all: &mut Findings, attention: &Attention) {
-        all.merge(&self.overload);
-        all.rule_out_others(AlertCode::SuperExcluded, self.exclusion.is_none());
-        all.rule_out_others(AlertCode::NoRounds, attention.has_leader_settled_round());
-
-        // A wrong state has its own alert.
-        if !self.has_wrong_state
-            && let Some(why) = &self.exclusion
-        {
-            all.push(
-                AlertCode::SuperExcluded.alert("this super is excluded from its group, and takes no part in it", why),
-            );
-        }
-
-        if let Some(lost) = self.lost_majority() {
-            all.push(AlertCode::NoMajority.alert(
-                format!("{lost}: rounds are not settled, and no change is possible"),
-                "start a majority of the supers again, and check the network: they may be working without this one. \
-                 If they are lost for good, stop all supers, and run `pingward \
-                 cluster restore --replace --keep-supers` on the one whose files are newest; `pingward doctor` shows \
-                 where they end",
-            ));
-        } else if !self.members.is_empty() && self.settled_ago > self.interval * LATE_ROUNDS + ALERT_DELAY {
-            let hint = if self.leads {
-                "this super is the leader: check its log for errors, and its disk"
-            } else {
-                "`pingward cluster members` shows who leads and how far this super is behind"
-            };
-            all.push(AlertCode::NoRounds.alert("rounds are not being settled", hint));
-        }
-    }
-
-    fn push_validator_alerts(&self, all: &mut Findings, attention: &Attention) {
-        // Validators connect to all supers, but only the leader needs them.
-        let missing: Vec<&str> =
-            self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
-        all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
-        if self.leads && !missing.is_empty() {
-            let connected = self.validators.len() - missing.len();
-            let (degree, quorum, effect) = match connected.cmp(&self.quorum) {
-                Ordering::Less => (2, "lost", "no record is signed"),
-                Ordering::Equal => (1, "at_risk", "records are still signed"),
-                Ordering::Greater => (0, "safe", "records are still signed"),
-            };
-            let alert = AlertCode::ValidatorsMissing.alert(
-                format!(
-                    "validators without a connection: {}; {connected} are connected, {} are needed: {effect}",
-                    missing.join(", "),
-                    self.quorum
-                ),
-                "start them again, or `pingward validators remove NODE`; `pingward validators list` shows all",
-            );
-            all.push(alert.graded(degree, "quorum", quorum));
-        }
-
-        all.rule_out_others(AlertCode::ValidatorDiskLow, !self.has_unknown_disk && self.low_disks.is_empty());
-        if self.leads && !self.low_disks.is_empty() {
-            all.push(AlertCode::ValidatorDiskLow.alert(
-                format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
-                "free or add space there, because a validator with a full disk signs nothing. To delete its oldest \
-                 records instead, lower its records.keep_bytes and restart it",
-            ));
-        }
-        all.merge(&self.copies.findings(self.leads));
-
-        for code in [AlertCode::StatementRefused, AlertCode::StatementUnchecked] {
-            all.rule_out_others(code, true);
-            // A validator reports only one problem, which can hide the other.
-            for (name, report) in &self.audit_reports {
-                all.note_node(code, name, name.clone(), report.problem.is_none());
-            }
-            self.unreported_validators.iter().for_each(|name| all.note_unknown(code, name));
-        }
-        for (name, report) in &self.audit_reports {
-            let Some(problem) = &report.problem else { continue };
-            let (code, hint) = if report.is_difference {
-                (
-                    AlertCode::StatementRefused,
-                    "`pingward audit` repeats the check; it finds nothing if old data was put back. Once you have corrected the effects, the validator's operator \
-                     sets statements.accept_until_round to the current round, and restarts it",
-                )
-            } else {
-                (
-                    AlertCode::StatementUnchecked,
-                    "that validator's log has the cure; `pingward statement status` shows all validators",
-                )
-            };
-            let hint = if self.has_lost_history { LOST_HISTORY_HINT } else { hint };
-            let alert = code.alert(format!("the validator {name} signs no statements: {problem}"), hint);
-            all.push(alert.about(name).label("name", name));
-        }
-
-        // A batch that was stuck under the former leader is not stuck under this one until it has failed again.
-        let has_tried_all = self.unsealed_batches.is_none_or(|(oldest, _)| attention.is_batch_of_this_leader(oldest));
-        all.rule_out_others(AlertCode::BatchStuck, has_tried_all);
-        if let Some(first) = self.stuck_batches.first() {
-            let message = format!("records do not get enough signatures; the oldest are in batch {first}");
-            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, self.has_lost_history, *first)));
-        }
     }
 
     /// Adds the alerts about decisions that wait for an operator.
@@ -371,32 +216,12 @@ impl Health {
     }
 }
 
-/// The leader reports an unknown lag as the largest number.
-fn known_lag(member: &Member) -> Option<u64> {
-    member.lag.filter(|lag| *lag != u64::MAX)
-}
-
-fn about_super(alert: Alert, member: &Member) -> Alert {
-    alert.about(member.replica).label("node", member.key).label("name", member.display_name())
-}
-
-/// Every new super copies a snapshot, so only a voter causes an alert: the group lacks its vote meanwhile.
-fn copying_alert(member: &Member) -> Option<Alert> {
-    if !member.voter {
-        return None;
-    }
-
-    let name = member.display_name();
-    let summary = format!("the super {name} at {} is copying the leader's state and history", member.address);
-    let hint = "leave it running, because a restart begins the copy again";
-    Some(about_super(AlertCode::SuperBehind.alert(summary, hint), member))
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use std::borrow::Cow;
 
     use super::*;
+    use crate::alerts::supers::MAX_LAG;
 
     pub fn member(number: u8, reachable: Option<bool>) -> Member {
         Member {

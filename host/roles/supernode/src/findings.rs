@@ -4,6 +4,9 @@
 
 use api::view::{Alert, AlertCode};
 
+/// Rounds in a row that must have a problem before it is reported.
+pub(crate) const LASTING_ROUNDS: u32 = 2;
+
 /// Whether one problem exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
@@ -70,7 +73,7 @@ impl Findings {
     }
 
     /// Makes every absent problem unknown.
-    pub(super) fn doubt_absences(&mut self) {
+    pub(crate) fn doubt_absences(&mut self) {
         self.ruled_out.clear();
     }
 
@@ -89,12 +92,12 @@ impl Findings {
     }
 
     /// Whether no problem with this code is unknown.
-    pub(super) fn is_complete(&self, code: AlertCode) -> bool {
+    pub(crate) fn is_complete(&self, code: AlertCode) -> bool {
         self.ruled_out.contains(&code) && self.unknown.iter().all(|(other, _)| *other != code)
     }
 
     /// The subjects that are unknown, with nodes by their display names. `None` if any subject may have the problem.
-    pub(super) fn unknown_subjects(&self, code: AlertCode) -> Option<impl Iterator<Item = &str>> {
+    pub(crate) fn unknown_subjects(&self, code: AlertCode) -> Option<impl Iterator<Item = &str>> {
         let unknown = self.unknown.iter().filter(move |(other, _)| *other == code);
         let subjects = unknown.map(move |(_, about)| {
             let node = self.nodes.iter().find(|(other, node, _)| *other == code && node == about);
@@ -104,7 +107,7 @@ impl Findings {
     }
 
     /// Each problem that a node is known not to have, with the node's display name.
-    pub(super) fn absent_by_node(&self) -> impl Iterator<Item = (AlertCode, &str)> {
+    pub(crate) fn absent_by_node(&self) -> impl Iterator<Item = (AlertCode, &str)> {
         let absent = self.nodes.iter().filter(|(code, about, _)| self.answer(code.name(), about, 0) == Answer::Absent);
         absent.map(|(code, _, name)| (*code, name.as_str()))
     }

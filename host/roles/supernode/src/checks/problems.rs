@@ -21,11 +21,9 @@ use rest::metrics::{Label, Series};
 
 use super::changed_files::ChangedFiles;
 use super::super_name;
-use crate::alerts::Findings;
+use crate::findings::{Findings, LASTING_ROUNDS};
 use crate::metrics::gauge_value;
 
-/// Rounds in a row that must have a problem before it is reported.
-pub(crate) const LASTING_ROUNDS: u32 = 2;
 /// A super has many void checks if they are at least its checks divided by this.
 const VOID_DIVISOR: usize = 4;
 /// Most nodes that one alert names.
@@ -137,7 +135,10 @@ impl CheckWatch {
             [AlertCode::ChecksVoid, AlertCode::ChecksDisagree].map(|code| (code, super_name(state, row.seat)))
         });
 
-        unreported.chain(files).chain(of_supers).collect()
+        let failing =
+            self.changed_files.failing_supers().map(|seat| (AlertCode::ChecksDisagree, super_name(state, seat)));
+
+        unreported.chain(files).chain(of_supers).chain(failing).collect()
     }
 
     fn note_spot_check(&mut self, state: &State) {
@@ -168,6 +169,9 @@ impl CheckWatch {
         // The alerts about a common cause and an old pool would come and go with the file that a round asks for.
         let has_changed_file = self.changed_files.update(state, checked);
         problems.extend(self.changed_files.alerts());
+        let mut refused = self.changed_files.refused_supers(state);
+        refused.retain(|alert| !problems.iter().any(|other| other.is_same_problem(alert)));
+        problems.extend(refused);
         let list = if has_changed_file { &mut hidden } else { &mut problems };
         list.extend(common_cause(state, checked));
         list.extend(OldPoolView::of(state).map(|old| old_pool(&old)));

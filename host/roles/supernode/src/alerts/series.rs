@@ -2,20 +2,12 @@
 
 use kernel::policies::decide::Slot;
 use kernel::time::clock::OwnClock;
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use rest::metrics::{Label, Series};
 
-use super::gauge_value;
-use crate::alerts::{Health, Leader};
-
-/// Two labels, `node` and `name`.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct ByNode {
-    pub(crate) node: String,
-    pub(crate) name: String,
-}
+use super::{Health, Leader};
+use crate::metrics::{ByNode, gauge_value};
 
 impl Health {
     /// Adds the series about supers, validators and this node's clock. `diverged` and `stuck` are known only to the
@@ -76,9 +68,8 @@ impl Health {
     fn add_validators(&self, series: &mut Series) {
         series.add_gauge("validators", "Validators in the active set", Some(self.validators.len()));
 
-        let connected = self.validators.iter().filter(|(_, is_connected)| *is_connected).count();
         let help = "Validators in the active set with a stream to this super";
-        series.add_gauge("validators_connected", help, Some(connected));
+        series.add_gauge("validators_connected", help, Some(self.connected_validators()));
 
         let help = "Signatures that seal a batch of records";
         series.add_gauge("validators_quorum", help, Some(self.quorum).filter(|_| !self.validators.is_empty()));

@@ -6,7 +6,7 @@ use kernel::round::facts::RoundFacts;
 use kernel::{Digest, Operation, Settings};
 
 use super::*;
-use crate::alerts::findings::Answer;
+use crate::findings::Answer;
 use crate::test_cluster::TestCluster;
 
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
@@ -127,6 +127,7 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
 
     let alert = ["most mirrors lack or have replaced /old.iso"];
     summaries(&state, &[old_file, new_file]);
+    summaries(&state, &[new_file, new_file]);
     for seats in [[old_file, new_file], [new_file, new_file], [new_file, new_file], [old_file, old_file]] {
         assert_eq!(summaries(&state, &seats), alert);
     }
@@ -138,6 +139,30 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
     let [.., check] = &mut state.slots;
     check.row.active = Some(Digest::of(b"corrected"));
     assert!(summaries(&state, &[new_file]).is_empty());
+}
+
+#[test]
+fn a_super_that_all_mirrors_refuse_is_named_and_no_file_is_blamed() {
+    let mut state = state("enforce");
+    let mut row = state.policies.values().next().unwrap().clone();
+    row.description.reasons = (1..=8).map(|number| format!("answered {{number}} for /{number}.iso")).collect();
+    state.policies.insert(Digest::of(b"check"), row);
+
+    // If the check also requests a page, a pass names no file.
+    for names_file in [true, false] {
+        let mut watch = CheckWatch::default();
+        let mut codes = Vec::new();
+        for number in 1..=30 {
+            let refused = Verdict { outcome: CheckOutcome::Failed, reason: number % 8 + 1, value: 403 };
+            let passed = Verdict { reason: if names_file { (number + 5) % 8 + 1 } else { 0 }, ..PASSED };
+            let seats = [[if number <= 20 { refused } else { passed }; 4], [passed; 4]];
+            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts;
+            codes.push(alerts.into_iter().filter(|it| it.code != "pool_empty").map(|it| it.code).collect::<Vec<_>>());
+        }
+
+        assert!(codes.iter().flatten().all(|code| code == "checks_disagree"), "{codes:?}");
+        assert_eq!([&codes[19], &codes[20]].map(Vec::len), [1, 0]);
+    }
 }
 
 #[test]

@@ -1,0 +1,122 @@
+//! Merges the alerts in the supers' bulletins into one list. The same bulletins give the same list on every super.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::view::{AlertCode, AlertScope, ClusterAlert, ClusterAlerts};
+use kernel::NodeId;
+use raft::Member;
+use wire::bulletin::{Bulletin, SharedAlert};
+
+/// `node` is this super, and `fresh` has the bulletins by author.
+pub(super) fn merge(node: NodeId, members: &[Member], fresh: &BTreeMap<NodeId, Arc<Bulletin>>) -> ClusterAlerts {
+    // If a key has two replicas, the newer one is running.
+    let names: BTreeMap<NodeId, String> = members.iter().map(|member| (member.key, member.display_name())).collect();
+    let mut authors: Vec<(String, &Bulletin)> = fresh
+        .iter()
+        .map(|(author, bulletin)| (names.get(author).cloned().unwrap_or_else(|| author.to_string()), &**bulletin))
+        .collect();
+    // The leader's words come first, because it has the newest state.
+    authors.sort_by(|(one, its), (other, others)| others.leading_term.cmp(&its.leading_term).then(one.cmp(other)));
+
+    let mut problems: BTreeMap<(&str, &str, &str), ClusterAlert> = BTreeMap::new();
+    for (name, bulletin) in &authors {
+        for SharedAlert { code, about, summary, hint } in &bulletin.alerts {
+            // An alert of each super is about that super. Several have the same problem only if they say the same.
+            let is_of_cluster = AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::Cluster);
+            let problem =
+                problems.entry((code, about, if is_of_cluster { "" } else { summary })).or_insert_with(|| {
+                    ClusterAlert {
+                        code: code.clone(),
+                        summary: summary.clone(),
+                        hint: hint.clone(),
+                        supers: Vec::new(),
+                    }
+                });
+            if problem.supers.is_empty() || !is_of_cluster {
+                problem.supers.push(name.clone());
+            }
+        }
+    }
+
+    let omitted: usize = authors.iter().map(|(_, bulletin)| bulletin.omitted_alerts as usize).sum();
+    let unheard = names.iter().filter(|(key, _)| **key != node && !fresh.contains_key(key));
+    let mut unheard: Vec<String> = unheard.map(|(_, name)| name.clone()).collect();
+    unheard.sort();
+
+    ClusterAlerts {
+        omitted: omitted + problems.len().saturating_sub(ClusterAlerts::MAX_LISTED),
+        alerts: problems.into_values().take(ClusterAlerts::MAX_LISTED).collect(),
+        own_view_only: !unheard.is_empty() && fresh.keys().all(|author| *author == node),
+        unheard,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::Term;
+
+    use super::*;
+    use crate::alerts::condition::tests::member;
+
+    /// Each alert is a code, its subject and its summary.
+    fn bulletin(leads: bool, alerts: &[[&str; 3]]) -> Arc<Bulletin> {
+        let alerts = alerts.iter().map(|[code, about, summary]| SharedAlert {
+            code: code.to_string(),
+            about: about.to_string(),
+            summary: summary.to_string(),
+            hint: String::new(),
+        });
+        Arc::new(Bulletin { leading_term: leads.then_some(Term(1)), alerts: alerts.collect(), ..Bulletin::default() })
+    }
+
+    fn merged(at: u8, bulletins: &[(u8, Arc<Bulletin>)]) -> ClusterAlerts {
+        let members: Vec<Member> = (1..=3).map(|number| member(number, Some(true))).collect();
+        let fresh = bulletins.iter().map(|(number, bulletin)| (NodeId([*number; 32]), Arc::clone(bulletin))).collect();
+        merge(NodeId([at; 32]), &members, &fresh)
+    }
+
+    #[test]
+    fn every_super_lists_each_problem_once_with_its_super() {
+        let bulletins = [
+            (1, bulletin(false, &[["moves_held", "ban", "stale words"], ["hook_failing", "webhook", "no delivery"]])),
+            (2, bulletin(true, &[["moves_held", "ban", "held"], ["clock_off", "", "1 min"]])),
+            (
+                3,
+                bulletin(
+                    false,
+                    &[["hook_failing", "webhook", "no delivery"], ["clock_off", "", "5 min"], ["later", "", "new"]],
+                ),
+            ),
+        ];
+
+        let all = merged(1, &bulletins);
+        let lines: Vec<String> =
+            all.alerts.iter().map(|it| format!("{}: {}", it.supers.join(", "), it.summary)).collect();
+        let expected =
+            ["super-2: 1 min", "super-3: 5 min", "super-1, super-3: no delivery", "super-3: new", "super-2: held"];
+        assert_eq!(lines, expected);
+        assert!(all.unheard.is_empty() && !all.own_view_only);
+        assert!([2, 3].into_iter().all(|at| merged(at, &bulletins) == all));
+    }
+
+    #[test]
+    fn a_super_says_whose_word_it_lacks() {
+        let partial = merged(1, &[(1, bulletin(false, &[])), (2, bulletin(true, &[]))]);
+        assert_eq!((partial.unheard, partial.own_view_only), (vec!["super-3".into()], false));
+        assert!(merged(1, &[(1, bulletin(false, &[]))]).own_view_only);
+        assert!(!merge(NodeId([1; 32]), &[member(1, None)], &BTreeMap::new()).own_view_only, "it is the only super");
+    }
+
+    #[test]
+    fn the_list_is_bounded() {
+        let subjects: Vec<String> = (0..180).map(|number| number.to_string()).collect();
+        let bulletins = subjects.chunks(60).zip(1..).map(|(subjects, number)| {
+            let alerts: Vec<[&str; 3]> = subjects.iter().map(|about| ["token_expiring", about, ""]).collect();
+            (number, Arc::new(Bulletin::clone(&bulletin(false, &alerts)).limited()))
+        });
+
+        let all = merged(1, &bulletins.collect::<Vec<_>>());
+        assert_eq!((all.alerts.len(), all.omitted), (100, 80));
+    }
+}

@@ -1,0 +1,177 @@
+//! The alert about this super's own [link](kernel::round::link). It follows from this super's walks, because the settled
+//! rounds do not show a bad link while other supers reach the nodes.
+//!
+//! Nodes leave a super that they cannot reach, which then has nothing more to doubt. So a round without any node ends
+//! no alert.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use api::view::{Alert, AlertCode};
+use kernel::round::link::{Doubts, Path, PathState};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::findings::{Findings, LASTING_ROUNDS};
+
+/// Rounds in a row without a doubt that end the alert. A bad link does not cause a silence in every round.
+const QUIET_ROUNDS: u32 = 3;
+
+/// The paths that were in doubt lately. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct LinkWatch(Arc<Mutex<Link>>);
+
+#[derive(Debug, Default)]
+struct Link {
+    paths: BTreeMap<Path, Trouble>,
+    /// The rounds that this process has walked.
+    rounds: u32,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Trouble {
+    state: PathState,
+    doubted_rounds: u32,
+    quiet_rounds: u32,
+    /// The cluster's time of the last doubt, ms since 1970.
+    doubted_ms: u64,
+}
+
+/// An open alert, as it is stored for the next start.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DoubtedPath {
+    path: String,
+    is_lossy: bool,
+    doubted_ms: u64,
+}
+
+impl LinkWatch {
+    /// `has_nodes` tells whether any node has reached this super in the round. `now_ms` is the cluster's time.
+    pub(crate) fn note_round(&self, doubts: &Doubts, has_nodes: bool, now_ms: u64) {
+        let mut link = self.0.lock();
+        link.rounds = link.rounds.saturating_add(1);
+
+        let paths = &mut link.paths;
+        for trouble in paths.values_mut().filter(|trouble| has_nodes || trouble.doubted_rounds < LASTING_ROUNDS) {
+            trouble.quiet_rounds += 1;
+        }
+        for (path, state) in doubts.iter() {
+            let doubted_rounds = paths.get(&path).map_or(1, |before| before.doubted_rounds.saturating_add(1));
+            paths.insert(path, Trouble { state, doubted_rounds, quiet_rounds: 0, doubted_ms: now_ms });
+        }
+        paths.retain(|_, trouble| trouble.quiet_rounds < QUIET_ROUNDS);
+    }
+
+    /// An operator has accepted that the missing nodes are gone. A start repeats old commands, hence the time.
+    pub(crate) fn accept(&self, accepted_ms: u64) {
+        self.0.lock().paths.retain(|_, trouble| trouble.doubted_ms > accepted_ms);
+    }
+
+    pub(crate) fn open(&self) -> Vec<DoubtedPath> {
+        let link = self.0.lock();
+        let open = link.paths.iter().filter(|(_, trouble)| trouble.doubted_rounds >= LASTING_ROUNDS);
+        open.map(|(path, trouble)| DoubtedPath {
+            path: name(*path).into(),
+            is_lossy: trouble.state == PathState::Lossy,
+            doubted_ms: trouble.doubted_ms,
+        })
+        .collect()
+    }
+
+    /// Continues the alerts of the previous process run.
+    pub(crate) fn resume(&self, open: &[DoubtedPath]) {
+        for path in [Path::Ipv4, Path::Ipv6, Path::Names] {
+            if let Some(&DoubtedPath { is_lossy, doubted_ms, .. }) = open.iter().find(|it| it.path == name(path)) {
+                let state = if is_lossy { PathState::Lossy } else { PathState::Silent };
+                let trouble = Trouble { state, doubted_rounds: LASTING_ROUNDS, quiet_rounds: 0, doubted_ms };
+                self.0.lock().paths.insert(path, trouble);
+            }
+        }
+    }
+
+    pub(crate) fn findings(&self) -> Findings {
+        let link = self.0.lock();
+        let mut findings = Findings::default();
+        findings.rule_out_others(AlertCode::LinkDoubted, link.rounds >= QUIET_ROUNDS);
+
+        for (path, trouble) in &link.paths {
+            let alert = alert(*path, trouble.state);
+            if trouble.doubted_rounds >= LASTING_ROUNDS {
+                findings.push(alert);
+            } else {
+                findings.note_unknown(AlertCode::LinkDoubted, alert.about);
+            }
+        }
+        findings
+    }
+}
+
+const fn name(path: Path) -> &'static str {
+    match path {
+        Path::Ipv4 => "IPv4",
+        Path::Ipv6 => "IPv6",
+        Path::Names => "DNS",
+    }
+}
+
+fn alert(path: Path, state: PathState) -> Alert {
+    let name = name(path);
+    let (summary, suspects) = if path == Path::Names {
+        ("this super fails to resolve the names of nodes that were working".into(), "resolver")
+    } else if state == PathState::Lossy {
+        (format!("this super loses many packets over {name}"), "uplink")
+    } else {
+        (
+            format!("most nodes that this super reaches over {name} were silent at the same time"),
+            "firewall, address, routes and uplink",
+        )
+    };
+
+    let hint = format!(
+        "check this super's {suspects}; `pingward doctor` on a node shows which supers it reaches. Meanwhile these \
+         failures give no strike, for at most a week. If the nodes are really down, run `pingward rounds accept`"
+    );
+    AlertCode::LinkDoubted.alert(summary, hint).about(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_doubts_raise_one_alert_that_outlasts_short_pauses() {
+        let watch = LinkWatch::default();
+        let alerts = "x---x-x--x---".chars().map(|letter| {
+            let mut doubts = Doubts::default();
+            if letter == 'x' {
+                doubts.add(Path::Ipv6, PathState::Silent);
+            }
+            watch.note_round(&doubts, true, 0);
+            watch.findings().alerts().len().to_string()
+        });
+        assert_eq!(alerts.collect::<String>(), "0000001111110");
+    }
+
+    #[test]
+    fn without_nodes_the_alert_outlasts_a_restart_until_one_returns_or_an_operator_accepts() {
+        let mut doubts = Doubts::default();
+        doubts.add(Path::Ipv4, PathState::Silent);
+        let before = LinkWatch::default();
+        (0..LASTING_ROUNDS).for_each(|_| before.note_round(&doubts, false, 50));
+
+        for is_accepted in [true, false] {
+            let watch = LinkWatch::default();
+            watch.resume(&before.open());
+            watch.accept(40);
+            (0..100).for_each(|_| watch.note_round(&Doubts::default(), false, 60));
+            assert_eq!(watch.findings().alerts(), before.findings().alerts());
+
+            if is_accepted {
+                watch.accept(70);
+            } else {
+                (0..QUIET_ROUNDS).for_each(|_| watch.note_round(&Doubts::default(), true, 70));
+            }
+            assert!(watch.findings().alerts().is_empty() && watch.open().is_empty());
+        }
+    }
+}
