@@ -47,6 +47,8 @@ pub struct SharedAlert {
     pub about: String,
     pub summary: String,
     pub hint: String,
+    /// Whether the author knows more about this problem than the leader.
+    pub is_first_hand: bool,
 }
 
 /// Why the last collector of a batch got no quorum.
@@ -77,7 +79,7 @@ impl Bulletin {
         self.validators = self.validators.into_iter().take(VALIDATORS).collect();
         self.unsealed = self.unsealed.into_iter().take(OPEN_BATCHES).collect();
 
-        for SharedAlert { code, about, summary, hint } in &mut self.alerts {
+        for SharedAlert { code, about, summary, hint, .. } in &mut self.alerts {
             *code = Plain.sanitize(code, CODE_BYTES);
             for text in [about, summary, hint] {
                 *text = Plain.sanitize(&text.replace('\n', " "), TEXT_BYTES);
@@ -92,8 +94,13 @@ impl Bulletin {
 
 pub fn write_bulletin(origin: Origin, bulletin: &Bulletin) -> pb::Bulletin {
     let alerts = bulletin.alerts.iter().cloned();
-    let alerts =
-        alerts.map(|SharedAlert { code, about, summary, hint }| pb::bulletin::Alert { code, about, summary, hint });
+    let alerts = alerts.map(|SharedAlert { code, about, summary, hint, is_first_hand }| pb::bulletin::Alert {
+        code,
+        about,
+        summary,
+        hint,
+        is_first_hand,
+    });
     let unsealed = bulletin.unsealed.iter().map(|(batch, failure)| pb::bulletin::Unsealed {
         batch: *batch,
         collector: failure.collector.0.to_vec(),
@@ -124,8 +131,13 @@ pub fn read_bulletin(from: pb::Bulletin) -> Result<(Origin, Bulletin), Malformed
         unsealed.insert(batch, CollectorFailure { collector: read_key(&collector)?, reason });
     }
     let alerts = from.alerts.into_iter();
-    let alerts =
-        alerts.map(|pb::bulletin::Alert { code, about, summary, hint }| SharedAlert { code, about, summary, hint });
+    let alerts = alerts.map(|pb::bulletin::Alert { code, about, summary, hint, is_first_hand }| SharedAlert {
+        code,
+        about,
+        summary,
+        hint,
+        is_first_hand,
+    });
 
     let bulletin = Bulletin {
         leading_term: from.leading_term.map(Term),
@@ -152,7 +164,13 @@ mod tests {
     #[test]
     fn a_received_bulletin_is_bounded_and_plain() {
         let summary = "\u{1b}[2J".repeat(TEXT_BYTES);
-        let alert = SharedAlert { code: "later_code".into(), about: String::new(), summary, hint: "a\nb".into() };
+        let alert = SharedAlert {
+            code: "later_code".into(),
+            about: String::new(),
+            summary,
+            hint: "a\nb".into(),
+            is_first_hand: true,
+        };
         let sent = Bulletin { alerts: vec![alert; ALERTS + 3], quorum_for_ms: Some(0), ..Bulletin::default() };
         let origin = Origin { author: NodeId([1; 32]), id: 7, age_ms: 5 };
 

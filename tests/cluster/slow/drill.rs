@@ -10,9 +10,11 @@ mod causes;
 mod lab;
 mod web;
 
+use std::path::Path;
+
 use anyhow::{Context as _, Result, ensure};
 use api::view::{ClusterAlert, ClusterAlerts, GroupStatus};
-use cluster::kit::{Site, TIMEOUT, seal_record, try_get, try_until, wait_for_rounds, wait_until_paid_again};
+use cluster::kit::{Site, TIMEOUT, run_ok, seal_record, try_get, try_until, wait_for_rounds, wait_until_paid_again};
 use lab::{Lab, Role};
 
 use crate::manual::in_own_network;
@@ -91,7 +93,7 @@ fn drill(cause: &Cause) {
         }
 
         (cause.cure)(&mut lab);
-        eventually(|| is_resolved(&lab));
+        eventually(|| is_resolved(&lab, cause.alert.0 == LINGERING));
         seal_record(lab.site(Role::Validator), "after the cure");
         wait_until_paid_again(&lab.site(Role::Witness).api, "f-1");
     });
@@ -133,11 +135,13 @@ fn grade(lab: &Lab, cause: &Cause) -> Result<ClusterAlert> {
     let named = named.find(names_machine).with_context(|| format!("no alert names the cause: {all:#?}"))?;
 
     for alert in &all.alerts {
-        ensure!(alert.code == code || cause.also.contains(&&*alert.code), "this is false: {alert:#?}");
+        let is_true = alert.code == code && names_machine(&alert) || cause.also.contains(&&*alert.code);
+        ensure!(is_true, "this is false: {alert:#?}");
         ensure!(first_command(alert).is_none_or(|command| !command.contains("remove")), "this removes: {alert:#?}");
     }
     for site in lab.asked() {
-        let text = site.run_ok(&["status"]).split_whitespace().collect::<Vec<_>>().join(" ");
+        let text =
+            run_ok(Path::new("/"), &["status", "--api", &site.api]).split_whitespace().collect::<Vec<_>>().join(" ");
         ensure!(text.contains(&lab.fill(words)), "`status` on {} lacks the cause: {text}", site.name);
     }
 
@@ -151,15 +155,15 @@ fn first_command(alert: &ClusterAlert) -> Option<&str> {
     alert.hint.split('`').find_map(|text| text.strip_prefix("pingward "))
 }
 
-fn is_resolved(lab: &Lab) -> Result<()> {
+fn is_resolved(lab: &Lab, may_linger: bool) -> Result<()> {
     for site in lab.asked() {
         let (records, all) = view_of(site)?;
-        let is_quiet = all.alerts.iter().all(|alert| alert.code == LINGERING) && all.unheard.is_empty();
+        let is_quiet = all.alerts.iter().all(|alert| may_linger && alert.code == LINGERING) && all.unheard.is_empty();
         ensure!(records == "ok" && is_quiet, "{} still says `{records}`, and {all:#?}", site.name);
     }
 
     let mut open = lab.web.open_alerts().context("the hook is dead")?;
-    open.retain(|text| !text.contains("policy"));
+    open.retain(|text| !may_linger || !text.contains("reward policy"));
     ensure!(open.is_empty(), "the hook got no end of {open:#?}");
     Ok(())
 }

@@ -494,6 +494,9 @@ pub struct Alert {
     /// Orders the degrees of one problem, from 0 for the mildest. Each degree is an alert of its own.
     #[serde(skip)]
     pub degree: u8,
+    /// Whether this super knows more about a problem of the cluster than the leader, so that its words are shown.
+    #[serde(skip)]
+    pub is_first_hand: bool,
 }
 
 impl Alert {
@@ -506,6 +509,7 @@ impl Alert {
             about: String::new(),
             labels: Vec::new(),
             degree: 0,
+            is_first_hand: false,
         }
     }
 

@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use local::files::SOCKET_FILE;
 use net::cluster_time::system_time_ms;
-use notify::{Kind, Notification};
+use notify::{Kind, Notification, Sink};
 use rest::hook_test::{HookReport, HookTest, ROUTE};
 use tokio::task::spawn_blocking;
 
@@ -39,12 +39,12 @@ pub(crate) async fn send(hooks: &NotifyConfig, node: Option<&Config>) -> HookRep
 }
 
 /// The test of a node that starts with this config.
-pub(crate) fn for_node(config: &Config) -> HookTest {
+pub(crate) fn for_node(config: &Config, sink: Option<Sink>) -> HookTest {
     let config = Arc::new(config.clone());
-    Arc::new(move || send_unless_edited(Arc::clone(&config)).boxed())
+    Arc::new(move || send_unless_edited(Arc::clone(&config), sink.clone()).boxed())
 }
 
-async fn send_unless_edited(running: Arc<Config>) -> HookReport {
+async fn send_unless_edited(running: Arc<Config>, sink: Option<Sink>) -> HookReport {
     let file = running.file.clone();
     let loading = spawn_blocking(move || config::load(&file, &config::environment()).map(|saved| saved.notify));
     match loading.await.expect("reading a config does not panic") {
@@ -55,7 +55,11 @@ async fn send_unless_edited(running: Arc<Config>) -> HookReport {
         }
     }
 
-    send(&running.notify, Some(&running)).await
+    let report = send(&running.notify, Some(&running)).await;
+    if let Some(sink) = sink.filter(|_| report.errors.is_empty()) {
+        sink.note_passed_test();
+    }
+    report
 }
 
 /// Lets the running node of a config send the test. If there is none to ask, prints a note and returns `None`.

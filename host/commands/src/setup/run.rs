@@ -81,7 +81,7 @@ pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: 
         let state =
             (config.storage == config::Storage::Disk).then(|| config.data_dir.join(local::files::NOTIFIED_FILE));
         let notifier = hooks::start(&config.notify, state.as_deref());
-        let hook_test = Some(test_message::for_node(&config));
+        let hook_test = Some(test_message::for_node(&config, notifier.sink()));
         let ended = (program.run_node)(config, Options { notifications: notifier.sink(), hook_test, ..options }).await;
         notifier.finish().await;
         ended

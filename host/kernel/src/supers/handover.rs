@@ -67,8 +67,10 @@ impl HandoverWatch {
 
         let wait_ms = situation.wait_ms();
         let began_by = now_ms.checked_sub(wait_ms)?;
+        // Equal voters take turns, because a transfer to one of them may keep failing.
+        let (first, rest) = situation.others.split_at(situation.handovers.checked_rem(situation.others.len())?);
         let best =
-            situation.others.iter().max_by_key(|other| (other.quorum_for_ms >= Some(wait_ms), other.has_reported))?;
+            rest.iter().chain(first).max_by_key(|other| (other.quorum_for_ms >= Some(wait_ms), other.has_reported))?;
 
         let obstacle = if self.lacks_reports_since.is_some_and(|since| since <= began_by) {
             Obstacle::MissingReports
@@ -149,6 +151,13 @@ mod tests {
         assert_eq!(watch.update(0, &cut_off), None);
         let expected = Handover { to: NodeId([2; 32]), obstacle: Obstacle::MissingValidators };
         assert_eq!(watch.update(15_000, &cut_off), Some(expected));
+
+        let targets = [0, 1].map(|handovers| {
+            let equal = Situation { handovers, ..situation(true, &[(true, LONG_MS); 2]) };
+            watch.update(0, &equal);
+            watch.update(30_000, &equal).unwrap().to
+        });
+        assert_ne!(targets[0], targets[1]);
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let refused = part.alerts.refused_members().clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
 
-    let cluster_alerts = Some(part.alerts.of_cluster(&health.members));
+    let cluster_alerts = Some(part.alerts.of_cluster(&app.context().name, &health.members));
     let (voters, voters_answering) = health.voters();
     let checked = part.checks.latest();
     let own_part = std::sync::Arc::clone(&app.part);

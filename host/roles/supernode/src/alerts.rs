@@ -217,9 +217,9 @@ impl Alerts {
         self.lock().firing.alerts()
     }
 
-    /// The open alerts of all supers. `members` are those of [`Health::members`].
-    pub fn of_cluster(&self, members: &[raft::Member]) -> ClusterAlerts {
-        cluster::merge(self.node, members, &self.hub.bulletins().fresh())
+    /// The open alerts of all supers. `name` is that of this one, and `members` are those of [`Health::members`].
+    pub fn of_cluster(&self, name: &str, members: &[raft::Member]) -> ClusterAlerts {
+        cluster::merge(self.node, name, members, &self.hub.bulletins().fresh())
     }
 
     /// Tells the other supers what this one knows after a check.
@@ -233,6 +233,7 @@ impl Alerts {
             about: alert.about,
             summary: alert.summary,
             hint: alert.hint,
+            is_first_hand: alert.is_first_hand,
         });
 
         let bulletin = Bulletin {
@@ -307,6 +308,7 @@ impl Alerts {
             has_measured_voters: self.group.has_measured_voters(),
             overload: self.load_watch.findings(),
             doubted_paths: self.link_watch.findings(),
+            accepted_ago: self.link_watch.accepted_ms().map(|ms| Duration::from_millis(now_ms.saturating_sub(ms))),
             stuck_batches: self.hub.stuck(),
             clock: self.group.own_clock(),
             is_history_judged: self.history.is_judged(),

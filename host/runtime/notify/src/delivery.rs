@@ -113,6 +113,11 @@ impl Sink {
         self.queues.iter().map(|(kind, queue)| (*kind, queue.state()))
     }
 
+    /// A test has reached all hooks. A node that sends little would otherwise not learn of their repair.
+    pub fn note_passed_test(&self) {
+        self.queues.iter().for_each(|(_, queue)| queue.note_attempt(false));
+    }
+
     /// The keys of the alerts that the last run could not deliver to some hook. They may have ended since, so they wait
     /// for [`Self::review_paused_alerts`].
     pub fn paused_alerts(&self) -> Vec<String> {

@@ -2608,6 +2608,9 @@ pub mod bulletin {
         pub summary: ::prost::alloc::string::String,
         #[prost(string, tag = "4")]
         pub hint: ::prost::alloc::string::String,
+        /// Whether the author knows more about this problem than the leader.
+        #[prost(bool, tag = "5")]
+        pub is_first_hand: bool,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unsealed {

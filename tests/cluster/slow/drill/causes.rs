@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster::kit::{get, request, until, wait_for_rounds, wait_until_paid_again};
+use cluster::kit::{free_port, get, request, until, wait_for_rounds, wait_until_paid_again};
 use cluster::supers::FAKETIME;
 use kernel::Digest;
 use rustix::process::Signal;
@@ -33,7 +33,7 @@ pub const FROZEN_SUPER: Cause = Cause {
     machine: Some(Other),
     alert: ("super_silent", "OTHER does not answer"),
     also: &[],
-    clue: Some((Leader, "OTHER")),
+    clue: Some((Leader, "OTHER accepts connections, but does not answer")),
     cure: |lab| {
         lab.signal(Other, Signal::CONT);
         lab.unasked.clear();
@@ -49,7 +49,7 @@ pub const CUT_LINK: Cause = Cause {
     machine: Some(Other),
     alert: ("super_silent", "OTHER does not answer"),
     also: &["no_rounds"],
-    clue: Some((Other, "LEADER")),
+    clue: Some((Other, "LEADER cannot be reached")),
     cure: Lab::unblock,
 };
 
@@ -75,7 +75,7 @@ pub const FULL_SUPER: Cause = Cause {
     machine: Some(Other),
     alert: ("super_silent", "OTHER does not answer"),
     also: &[],
-    clue: Some((Other, "free")),
+    clue: Some((Other, "0 MiB free")),
     cure: |lab| {
         lab.free_disk(Other);
         lab.restart(Other, &[]);
@@ -122,7 +122,16 @@ pub const KILLED_VALIDATOR: Cause = Cause {
     alert: ("validators_missing", "records are still signed"),
     also: &[],
     clue: Some((Fourth, "not running")),
-    cure: |lab| lab.restart(Fourth, &[]),
+    cure: |lab| {
+        // It returns at another port, as after a move.
+        let old = lab.site(Fourth).grpc.clone();
+        let new = format!("{NODES}:{}", free_port());
+        lab.site(Fourth).edit_config(&old, &new);
+        lab.restart(Fourth, &[]);
+        let key = lab.site(Fourth).run_ok(&["key", "show", "node.key"]);
+        lab.site(Leader).run_ok(&["validators", "add", &format!("{}@{new}", key.trim())]);
+        assert!(lab.site(Leader).run_ok(&["validators", "list"]).contains(&lab.site(Fourth).name));
+    },
 };
 
 pub const FIREWALL: Cause = Cause {
@@ -131,7 +140,7 @@ pub const FIREWALL: Cause = Cause {
     machine: Some(Other),
     alert: ("link_doubted", "this super"),
     also: &[],
-    clue: Some((Validator, "OTHER")),
+    clue: Some((Validator, "OTHER cannot be reached")),
     cure: Lab::unblock,
 };
 
@@ -139,7 +148,7 @@ pub const FIREWALL: Cause = Cause {
 pub const CUT_OFF_LEADER: Cause = Cause {
     inject: |lab| cut_off_leader(lab, FROM_NODES),
     machine: Some(Leader),
-    clue: Some((Validator, "LEADER")),
+    clue: Some((Validator, "LEADER cannot be reached")),
     ..FIREWALL
 };
 
@@ -149,7 +158,7 @@ pub const CLOSED_PORT: Cause = Cause {
     machine: Some(Leader),
     alert: ("super_silent", "LEADER does not answer"),
     also: &["link_doubted", "no_rounds"],
-    clue: Some((Leader, "LEADER")),
+    clue: Some((Witness, "LEADER cannot be reached")),
     cure: Lab::unblock,
 };
 
@@ -159,7 +168,7 @@ pub const GUARDRAIL: Cause = Cause {
     machine: None,
     alert: ("policy_failing", "the reward policy"),
     also: &["pay_stopped"],
-    clue: Some((Witness, "points")),
+    clue: Some((Witness, "guardrails.points_member")),
     cure: |lab| _ = lab.site(Leader).run_ok(&["cluster", "set", "guardrails.points_member", "1000000", "--yes"]),
 };
 

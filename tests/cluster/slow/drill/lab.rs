@@ -101,7 +101,7 @@ impl Lab {
 
         (1..=5).for_each(|number| _ = wait_until_paid(&lab.supers[0].api, &format!("f-{number}")));
         seal_record(&lab.validators[0], "before the fault");
-        super::eventually(|| super::is_resolved(&lab));
+        super::eventually(|| super::is_resolved(&lab, false));
         let leader = find_leader(&lab.supers);
         lab.supers.swap(0, leader);
         lab

@@ -1,5 +1,6 @@
 //! Merges the alerts in the supers' bulletins into one list. The same bulletins give the same list on every super.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -8,33 +9,41 @@ use kernel::NodeId;
 use raft::Member;
 use wire::bulletin::{Bulletin, SharedAlert};
 
-/// `node` is this super, and `fresh` has the bulletins by author.
-pub(super) fn merge(node: NodeId, members: &[Member], fresh: &BTreeMap<NodeId, Arc<Bulletin>>) -> ClusterAlerts {
+/// What tells problems apart: the code, the subject, and for an alert of each super its summary and hint.
+type Key<'a> = (&'a str, &'a str, Option<(&'a str, &'a str)>);
+
+/// `node` and `own_name` are those of this super, which may be no member. `fresh` has the bulletins by author.
+pub(super) fn merge(
+    node: NodeId,
+    own_name: &str,
+    members: &[Member],
+    fresh: &BTreeMap<NodeId, Arc<Bulletin>>,
+) -> ClusterAlerts {
     // If a key has two replicas, the newer one is running.
     let names: BTreeMap<NodeId, String> = members.iter().map(|member| (member.key, member.display_name())).collect();
-    let mut authors: Vec<(String, &Bulletin)> = fresh
+    let mut authors: Vec<(&str, &Bulletin)> = fresh
         .iter()
-        .map(|(author, bulletin)| (names.get(author).cloned().unwrap_or_else(|| author.to_string()), &**bulletin))
+        .map(|(author, bulletin)| (names.get(author).map_or(own_name, String::as_str), &**bulletin))
         .collect();
-    // The leader's words come first, because it has the newest state.
-    authors.sort_by(|(one, its), (other, others)| others.leading_term.cmp(&its.leading_term).then(one.cmp(other)));
+    authors.sort_by_key(|(name, bulletin)| (Reverse(bulletin.leading_term), *name));
+    let has_leader = authors.first().is_some_and(|(_, bulletin)| bulletin.leading_term.is_some());
 
-    let mut problems: BTreeMap<(&str, &str, &str), ClusterAlert> = BTreeMap::new();
-    for (name, bulletin) in &authors {
-        for SharedAlert { code, about, summary, hint } in &bulletin.alerts {
-            // An alert of each super is about that super. Several have the same problem only if they say the same.
-            let is_of_cluster = AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::Cluster);
-            let problem =
-                problems.entry((code, about, if is_of_cluster { "" } else { summary })).or_insert_with(|| {
-                    ClusterAlert {
-                        code: code.clone(),
-                        summary: summary.clone(),
-                        hint: hint.clone(),
-                        supers: Vec::new(),
-                    }
-                });
-            if problem.supers.is_empty() || !is_of_cluster {
-                problem.supers.push(name.clone());
+    let mut problems: BTreeMap<Key<'_>, ClusterAlert> = BTreeMap::new();
+    for (position, (name, bulletin)) in authors.iter().enumerate() {
+        for alert in &bulletin.alerts {
+            let SharedAlert { code, about, summary, hint, is_first_hand } = alert;
+            let shown =
+                ClusterAlert { code: code.clone(), summary: summary.clone(), hint: hint.clone(), supers: Vec::new() };
+            if !AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::Cluster) {
+                problems.entry((code, about, Some((summary, hint)))).or_insert(shown).supers.push(name.to_string());
+                continue;
+            }
+
+            // Only the leader says which problems the cluster has, because the state of another super can be old.
+            let key = (&**code, &**about, None);
+            let is_wanted = if problems.contains_key(&key) { *is_first_hand } else { position == 0 || !has_leader };
+            if is_wanted {
+                problems.insert(key, ClusterAlert { supers: vec![name.to_string()], ..shown });
             }
         }
     }
@@ -66,6 +75,7 @@ mod tests {
             about: about.to_string(),
             summary: summary.to_string(),
             hint: String::new(),
+            is_first_hand: summary.contains("own file"),
         });
         Arc::new(Bulletin { leading_term: leads.then_some(Term(1)), alerts: alerts.collect(), ..Bulletin::default() })
     }
@@ -73,7 +83,7 @@ mod tests {
     fn merged(at: u8, bulletins: &[(u8, Arc<Bulletin>)]) -> ClusterAlerts {
         let members: Vec<Member> = (1..=3).map(|number| member(number, Some(true))).collect();
         let fresh = bulletins.iter().map(|(number, bulletin)| (NodeId([*number; 32]), Arc::clone(bulletin))).collect();
-        merge(NodeId([at; 32]), &members, &fresh)
+        merge(NodeId([at; 32]), "own", &members, &fresh)
     }
 
     #[test]
@@ -101,11 +111,27 @@ mod tests {
     }
 
     #[test]
+    fn the_leader_names_the_problems_of_the_cluster_in_the_words_of_who_knows_best() {
+        let leader = (1, bulletin(true, &[["config_not_applied", "", "rejected somewhere"]]));
+        let other = (
+            2,
+            bulletin(false, &[["config_not_applied", "", "its own file has a typo"], ["rounds_suspect", "", "old"]]),
+        );
+
+        let all = merged(3, &[leader, other.clone()]).alerts;
+        assert!(matches!(&all[..], [only] if only.summary.contains("typo") && only.supers == ["super-2"]), "{all:?}");
+        assert_eq!(merged(2, &[other]).alerts.len(), 2, "without a leader, each super speaks for itself");
+    }
+
+    #[test]
     fn a_super_says_whose_word_it_lacks() {
         let partial = merged(1, &[(1, bulletin(false, &[])), (2, bulletin(true, &[]))]);
         assert_eq!((partial.unheard, partial.own_view_only), (vec!["super-3".into()], false));
         assert!(merged(1, &[(1, bulletin(false, &[]))]).own_view_only);
-        assert!(!merge(NodeId([1; 32]), &[member(1, None)], &BTreeMap::new()).own_view_only, "it is the only super");
+        assert!(
+            !merge(NodeId([1; 32]), "own", &[member(1, None)], &BTreeMap::new()).own_view_only,
+            "it is the only super"
+        );
     }
 
     #[test]

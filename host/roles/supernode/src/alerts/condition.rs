@@ -102,6 +102,8 @@ pub struct Health {
     pub refused_members: Option<(usize, Alert)>,
     /// One alert for each path of this super's link that is in doubt.
     pub doubted_paths: Findings,
+    /// Time since an operator last accepted the missing nodes.
+    pub accepted_ago: Option<Duration>,
     pub checks: CheckHealth,
     /// How far back history reaches; `None` until this super has a cluster and has measured its history.
     pub history: Option<Reach>,

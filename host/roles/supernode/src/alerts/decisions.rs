@@ -127,7 +127,7 @@ impl FailingPolicy {
         };
 
         let hint = match (&self.limit, &self.failure) {
-            (Some(limit), _) => format!("{limit} was lowered; raise it with `pingward cluster set`"),
+            (Some(limit), _) => format!("{limit} was lowered; raise it with `pingward cluster set {limit} VALUE`"),
             (None, Some(failure)) => failure.hint(slot),
             (None, None) => {
                 format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy")

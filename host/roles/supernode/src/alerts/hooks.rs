@@ -17,7 +17,7 @@ pub(super) fn findings(hooks: &[(&'static str, HookState)]) -> Findings {
             HookState::Failing => {
                 let summary = format!("this super cannot deliver notifications to the hook in notify.{kind}");
                 let hint = "on this super, `pingward notify test` shows the error. Check the receiver and the network. The \
-                            alert ends with the next delivery";
+                            alert ends with the next delivery, or when that test passes";
                 findings.push(code.alert(summary, hint).about(kind));
             }
         }

@@ -36,6 +36,7 @@ use super::*;
 use crate::notify::Reporter;
 use crate::policy_manager::{FileAlerts, Obstacle, ProposalResult, Waiting};
 use crate::records::hub::DiskReport;
+use crate::rounds::link_watch::Contact;
 use crate::test_cluster::TestCluster;
 
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
@@ -192,7 +193,7 @@ impl Scene {
         if self.has(AlertCode::LinkDoubted) && rounds.is_multiple_of(3) {
             doubts.add(Path::Ipv6, PathState::Silent);
         }
-        link.note_round(&doubts, true, 0);
+        link.note_round(&doubts, Contact { has_pinged: true, is_reached: true }, 0);
         load.note_round((self.has(AlertCode::SuperOverloaded) && rounds % 5 != 2).then_some(900));
 
         if rounds.is_multiple_of(11) {

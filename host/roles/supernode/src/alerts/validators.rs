@@ -128,15 +128,42 @@ impl Health {
 
     /// A super that validators cannot reach does no harm until it leads, so nothing else would show it.
     pub(super) fn push_avoided_alert(&self, all: &mut Findings, attention: &Attention) {
+        if self.accepted_ago.is_some_and(|ago| Some(ago) <= attention.avoided_for()) {
+            return;
+        }
+
         let has_lasted = attention.avoided_for().is_some_and(|time| time >= AVOIDED_AFTER);
         if has_lasted && self.doubted_paths.alerts().is_empty() {
             let alert = AlertCode::LinkDoubted.alert(
                 "no validator reaches this super, although they reach others",
-                "check this super's firewall and address; `pingward doctor` on a validator shows which supers it reaches",
+                "check this super's firewall and address; `pingward doctor` on a validator shows which supers it reaches. \
+                 If that is intended, run `pingward rounds accept`",
             );
             all.push(alert.about(VALIDATORS_LINK));
         } else if self.connected_validators() == 0 && !self.validators.is_empty() {
             all.note_unknown(AlertCode::LinkDoubted, VALIDATORS_LINK);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::alerts::{Leader, TestSuper};
+
+    #[test]
+    fn a_super_without_validators_keeps_its_alert_until_one_returns_or_an_operator_accepts() {
+        let cures: [fn(&mut Health); 2] =
+            [|health| health.validators[0].1 = true, |health| health.accepted_ago = Some(Duration::ZERO)];
+        for cure in cures {
+            let mut node = TestSuper::new(Leader::Other);
+            node.health.validators = vec![("v".into(), false)];
+            node.health.has_other_super_quorum = true;
+            assert!((0..3).all(|_| node.run(&[]).is_empty()));
+            assert!(node.tracker.alerts()[0].summary.starts_with("no validator reaches"));
+
+            cure(&mut node.health);
+            assert_eq!((node.run(&[]).len(), node.tracker.alerts()), (1, vec![]));
         }
     }
 }

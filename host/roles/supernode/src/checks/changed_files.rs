@@ -96,7 +96,8 @@ impl ChangedFiles {
             if let Some(path) = counts.mostly_changed() {
                 self.note_failure(*seat, path, has_any_passed);
             } else if *has_passed && let Some(streak) = self.streaks.remove(seat).filter(|it| !it.is_refused()) {
-                streak.paths.iter().for_each(|path| self.blame(path));
+                // Several files in a row look like a short refusal. One that is really gone fails again.
+                streak.paths.first().filter(|_| streak.paths.len() == 1).into_iter().for_each(|path| self.blame(path));
             }
         }
         by_super.iter().filter_map(|(.., counts)| counts.mostly_passed()).for_each(|path| self.note_pass(path));

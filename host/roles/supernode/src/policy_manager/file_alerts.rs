@@ -37,6 +37,7 @@ impl FileAlerts {
         let mut is_staging = false;
         let mut local = load_problems(file);
 
+        let mut is_first_hand = false;
         let node = file.reading.node;
         for edit in state.unapplied_edits(&file.reading).iter().filter(|_| state.is_created()) {
             match waiting_policy(state, file, edit) {
@@ -45,7 +46,10 @@ impl FileAlerts {
                 None if edit.supers == [node] && !state.accepts_file_of(node) => {
                     local.push(describe(state, file, edit));
                 }
-                None => shared.push(describe(state, file, edit)),
+                None => {
+                    is_first_hand |= own_result(file, edit).is_some();
+                    shared.push(describe(state, file, edit));
+                }
             }
         }
 
@@ -53,7 +57,7 @@ impl FileAlerts {
             // A policy that takes long to compile can still be rejected.
             is_staging: is_staging || waiting.iter().any(|policy| policy.obstacle == Obstacle::Compiling),
             waiting,
-            not_applied: combine(AlertCode::ConfigNotApplied, &shared),
+            not_applied: combine(AlertCode::ConfigNotApplied, &shared).map(|alert| Alert { is_first_hand, ..alert }),
             not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
         }
     }

@@ -1,8 +1,8 @@
 //! The alert about this super's own [link](kernel::round::link). It follows from this super's walks, because the settled
 //! rounds do not show a bad link while other supers reach the nodes.
 //!
-//! Nodes leave a super that they cannot reach, which then has nothing more to doubt. So a round without any node ends
-//! no alert.
+//! Followers leave a super that they cannot reach, which then has nothing more to doubt. So a round without any node does
+//! not end an alert that began with followers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +26,17 @@ struct Link {
     paths: BTreeMap<Path, Trouble>,
     /// The rounds that this process has walked.
     rounds: u32,
+    /// The cluster's time when an operator last accepted the missing nodes, ms since 1970.
+    accepted_ms: Option<u64>,
+}
+
+/// Who was in touch with this super in a round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Contact {
+    /// Whether it has pinged any follower.
+    pub has_pinged: bool,
+    /// Whether a follower has answered, or a validator is connected.
+    pub is_reached: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +44,7 @@ struct Trouble {
     state: PathState,
     doubted_rounds: u32,
     quiet_rounds: u32,
+    had_followers: bool,
     /// The cluster's time of the last doubt, ms since 1970.
     doubted_ms: u64,
 }
@@ -42,29 +54,39 @@ struct Trouble {
 pub(crate) struct DoubtedPath {
     path: String,
     is_lossy: bool,
+    had_followers: bool,
     doubted_ms: u64,
 }
 
 impl LinkWatch {
-    /// `has_nodes` tells whether any node has reached this super in the round. `now_ms` is the cluster's time.
-    pub(crate) fn note_round(&self, doubts: &Doubts, has_nodes: bool, now_ms: u64) {
+    /// `now_ms` is the cluster's time.
+    pub(crate) fn note_round(&self, doubts: &Doubts, contact: Contact, now_ms: u64) {
         let mut link = self.0.lock();
         link.rounds = link.rounds.saturating_add(1);
 
         let paths = &mut link.paths;
-        for trouble in paths.values_mut().filter(|trouble| has_nodes || trouble.doubted_rounds < LASTING_ROUNDS) {
-            trouble.quiet_rounds += 1;
+        for trouble in paths.values_mut() {
+            let is_unknown = trouble.had_followers && !contact.is_reached && trouble.doubted_rounds >= LASTING_ROUNDS;
+            trouble.quiet_rounds += u32::from(!is_unknown);
         }
         for (path, state) in doubts.iter() {
-            let doubted_rounds = paths.get(&path).map_or(1, |before| before.doubted_rounds.saturating_add(1));
-            paths.insert(path, Trouble { state, doubted_rounds, quiet_rounds: 0, doubted_ms: now_ms });
+            let before = paths.get(&path);
+            let doubted_rounds = before.map_or(1, |before| before.doubted_rounds.saturating_add(1));
+            let had_followers = contact.has_pinged || before.is_some_and(|before| before.had_followers);
+            paths.insert(path, Trouble { state, doubted_rounds, quiet_rounds: 0, had_followers, doubted_ms: now_ms });
         }
         paths.retain(|_, trouble| trouble.quiet_rounds < QUIET_ROUNDS);
     }
 
     /// An operator has accepted that the missing nodes are gone. A start repeats old commands, hence the time.
     pub(crate) fn accept(&self, accepted_ms: u64) {
-        self.0.lock().paths.retain(|_, trouble| trouble.doubted_ms > accepted_ms);
+        let mut link = self.0.lock();
+        link.paths.retain(|_, trouble| trouble.doubted_ms > accepted_ms);
+        link.accepted_ms = Some(accepted_ms);
+    }
+
+    pub(crate) fn accepted_ms(&self) -> Option<u64> {
+        self.0.lock().accepted_ms
     }
 
     pub(crate) fn open(&self) -> Vec<DoubtedPath> {
@@ -73,6 +95,7 @@ impl LinkWatch {
         open.map(|(path, trouble)| DoubtedPath {
             path: name(*path).into(),
             is_lossy: trouble.state == PathState::Lossy,
+            had_followers: trouble.had_followers,
             doubted_ms: trouble.doubted_ms,
         })
         .collect()
@@ -81,9 +104,12 @@ impl LinkWatch {
     /// Continues the alerts of the previous process run.
     pub(crate) fn resume(&self, open: &[DoubtedPath]) {
         for path in [Path::Ipv4, Path::Ipv6, Path::Names] {
-            if let Some(&DoubtedPath { is_lossy, doubted_ms, .. }) = open.iter().find(|it| it.path == name(path)) {
+            if let Some(&DoubtedPath { is_lossy, had_followers, doubted_ms, .. }) =
+                open.iter().find(|it| it.path == name(path))
+            {
                 let state = if is_lossy { PathState::Lossy } else { PathState::Silent };
-                let trouble = Trouble { state, doubted_rounds: LASTING_ROUNDS, quiet_rounds: 0, doubted_ms };
+                let trouble =
+                    Trouble { state, doubted_rounds: LASTING_ROUNDS, quiet_rounds: 0, had_followers, doubted_ms };
                 self.0.lock().paths.insert(path, trouble);
             }
         }
@@ -138,6 +164,9 @@ fn alert(path: Path, state: PathState) -> Alert {
 mod tests {
     use super::*;
 
+    const REACHED: Contact = Contact { has_pinged: true, is_reached: true };
+    const ALONE: Contact = Contact { has_pinged: false, is_reached: false };
+
     #[test]
     fn repeated_doubts_raise_one_alert_that_outlasts_short_pauses() {
         let watch = LinkWatch::default();
@@ -146,7 +175,7 @@ mod tests {
             if letter == 'x' {
                 doubts.add(Path::Ipv6, PathState::Silent);
             }
-            watch.note_round(&doubts, true, 0);
+            watch.note_round(&doubts, REACHED, 0);
             watch.findings().alerts().len().to_string()
         });
         assert_eq!(alerts.collect::<String>(), "0000001111110");
@@ -157,19 +186,19 @@ mod tests {
         let mut doubts = Doubts::default();
         doubts.add(Path::Ipv4, PathState::Silent);
         let before = LinkWatch::default();
-        (0..LASTING_ROUNDS).for_each(|_| before.note_round(&doubts, false, 50));
+        (0..LASTING_ROUNDS).for_each(|_| before.note_round(&doubts, Contact { has_pinged: true, ..ALONE }, 50));
 
         for is_accepted in [true, false] {
             let watch = LinkWatch::default();
             watch.resume(&before.open());
             watch.accept(40);
-            (0..100).for_each(|_| watch.note_round(&Doubts::default(), false, 60));
+            (0..100).for_each(|_| watch.note_round(&Doubts::default(), ALONE, 60));
             assert_eq!(watch.findings().alerts(), before.findings().alerts());
 
             if is_accepted {
                 watch.accept(70);
             } else {
-                (0..QUIET_ROUNDS).for_each(|_| watch.note_round(&Doubts::default(), true, 70));
+                (0..QUIET_ROUNDS).for_each(|_| watch.note_round(&Doubts::default(), REACHED, 70));
             }
             assert!(watch.findings().alerts().is_empty() && watch.open().is_empty());
         }

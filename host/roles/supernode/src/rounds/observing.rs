@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::checks::report::PartialChecks;
-use kernel::checks::result::CheckOutcome;
 use kernel::checks::walk::CheckPlan;
 use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
@@ -17,6 +16,7 @@ use wire::message::Ping;
 
 use super::follower_links::FollowerLinks;
 use super::hello::Reception;
+use super::link_watch::Contact;
 use crate::checks::{Checker, RunningChecks};
 use crate::group::Group;
 use crate::metrics::PingOutcome;
@@ -175,11 +175,9 @@ impl Supernode {
         // The alert promises an excuse that earlier levels do not give.
         let no_doubts = Doubts::default();
         let doubts = if self.known.level.has(Feature::LinkDoubts) { doubts } else { &no_doubts };
-        let mut results = partial.checks.iter().flat_map(|checks| checks.columns.results());
-        let has_reply =
-            results.any(|result| result.verdict.is_by_component() || result.verdict.outcome == CheckOutcome::Passed);
-        let has_nodes = partial.answered.count() > 0 || has_reply || !self.hub.streams().is_empty();
-        self.link_watch.note_round(doubts, has_nodes, self.group.now_ms());
+        let is_reached = partial.answered.count() > 0 || !self.hub.streams().is_empty();
+        let contact = Contact { has_pinged: partial.pinged.count() > 0, is_reached };
+        self.link_watch.note_round(doubts, contact, self.group.now_ms());
         if *has_reconnected {
             tracing::info!(
                 "followers answer again after this super was disconnected; they have a grace period to reconnect"

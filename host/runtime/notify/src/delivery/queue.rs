@@ -66,7 +66,7 @@ impl Queue {
         }
     }
 
-    fn note_attempt(&self, has_failed: bool) {
+    pub fn note_attempt(&self, has_failed: bool) {
         let failures = if has_failed { self.failures.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
         self.failures.store(failures, Ordering::Relaxed);
     }

@@ -160,6 +160,13 @@ fn a_super_that_all_mirrors_refuse_is_named_and_no_file_is_blamed() {
             codes.push(alerts.into_iter().filter(|it| it.code != "pool_empty").map(|it| it.code).collect::<Vec<_>>());
         }
 
+        for number in 31..=40 {
+            let refused = Verdict { outcome: CheckOutcome::Failed, reason: number % 8 + 1, value: 403 };
+            let seats = [[if number <= 33 { refused } else { PASSED }; 4], [PASSED; 4]];
+            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts;
+            assert!(alerts.iter().all(|alert| alert.code == "pool_empty"), "a short refusal: {alerts:?}");
+        }
+
         assert!(codes.iter().flatten().all(|code| code == "checks_disagree"), "{codes:?}");
         assert_eq!([&codes[19], &codes[20]].map(Vec::len), [1, 0]);
     }
