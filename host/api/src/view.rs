@@ -29,6 +29,7 @@ mod memory;
 mod missing_records;
 mod node_detail;
 mod node_groups;
+mod node_warnings;
 mod nodes;
 mod operators;
 mod outages;
@@ -95,6 +96,7 @@ pub use memory::{HandoverView, MemoriesView};
 pub use missing_records::MissingRecords;
 pub use node_detail::{BanNow, NodeDetail};
 pub use node_groups::{GroupCount, GroupTallies, GroupTally, NodeGroup, OutageStart, since_clause};
+pub use node_warnings::NodeWarning;
 pub use nodes::{
     NodeObservation, NodeView, Nodes, OtherNode, Removed, is_connected, last_answer_ms, last_success_ms, other_view,
     points_of,

@@ -11,8 +11,11 @@ use crate::text::Alphabet::Plain;
 
 /// Most alerts in one bulletin.
 pub const ALERTS: usize = 50;
+/// Most members that one bulletin has facts about. Of further ones, only the super itself knows.
+pub const MEMBERS: usize = 500;
 /// Longer texts are cut, bytes.
 const CODE_BYTES: usize = 64;
+const FACT_BYTES: usize = 300;
 const TEXT_BYTES: usize = 2_000;
 /// The doubling wait allows fewer handovers in an hour.
 const HANDOVERS: usize = 32;
@@ -37,6 +40,24 @@ pub struct Bulletin {
     pub unsealed: BTreeMap<u64, CollectorFailure>,
     /// How long ago it has handed over the leadership, for each time in the last hour, ms.
     pub handovers_ago_ms: Vec<u64>,
+    pub members: BTreeMap<NodeId, MemberFacts>,
+}
+
+/// What one super has seen of a member's connections, and the log lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MemberFacts {
+    /// The `ip:port` of a second machine that connects with its key.
+    pub same_key: Option<String>,
+    pub refusal: Option<Refusal>,
+}
+
+/// Why a super refuses a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    pub code: String,
+    pub reason: String,
+    /// The limit of capacity, if that is the reason.
+    pub limit: Option<String>,
 }
 
 /// An open alert. The code is a text, because a later release may have more kinds.
@@ -78,6 +99,7 @@ impl Bulletin {
         self.handovers_ago_ms.truncate(HANDOVERS);
         self.validators = self.validators.into_iter().take(VALIDATORS).collect();
         self.unsealed = self.unsealed.into_iter().take(OPEN_BATCHES).collect();
+        self.members = self.members.into_iter().take(MEMBERS).collect();
 
         for SharedAlert { code, about, summary, hint, .. } in &mut self.alerts {
             *code = Plain.sanitize(code, CODE_BYTES);
@@ -87,6 +109,11 @@ impl Bulletin {
         }
         for failure in self.unsealed.values_mut() {
             failure.reason = Plain.sanitize(&failure.reason, TEXT_BYTES);
+        }
+        for MemberFacts { same_key, refusal } in self.members.values_mut() {
+            let of_refusal =
+                refusal.iter_mut().flat_map(|it| [&mut it.code, &mut it.reason].into_iter().chain(&mut it.limit));
+            of_refusal.chain(same_key).for_each(|text| *text = Plain.sanitize(text, FACT_BYTES));
         }
         self
     }
@@ -107,6 +134,16 @@ pub fn write_bulletin(origin: Origin, bulletin: &Bulletin) -> pb::Bulletin {
         reason: failure.reason.clone(),
     });
 
+    let members = bulletin.members.iter().map(|(node, facts)| pb::bulletin::Member {
+        node: node.0.to_vec(),
+        same_key: facts.same_key.clone(),
+        refusal: facts.refusal.clone().map(|Refusal { code, reason, limit }| pb::bulletin::Refusal {
+            code,
+            reason,
+            limit,
+        }),
+    });
+
     pb::Bulletin {
         author: origin.author.0.to_vec(),
         id: origin.id,
@@ -120,6 +157,7 @@ pub fn write_bulletin(origin: Origin, bulletin: &Bulletin) -> pb::Bulletin {
         stuck: bulletin.stuck.clone(),
         unsealed: unsealed.collect(),
         handovers_ago_ms: bulletin.handovers_ago_ms.clone(),
+        members: members.collect(),
     }
 }
 
@@ -129,6 +167,11 @@ pub fn read_bulletin(from: pb::Bulletin) -> Result<(Origin, Bulletin), Malformed
     let mut unsealed = BTreeMap::new();
     for pb::bulletin::Unsealed { batch, collector, reason } in from.unsealed {
         unsealed.insert(batch, CollectorFailure { collector: read_key(&collector)?, reason });
+    }
+    let mut members = BTreeMap::new();
+    for pb::bulletin::Member { node, same_key, refusal } in from.members {
+        let refusal = refusal.map(|pb::bulletin::Refusal { code, reason, limit }| Refusal { code, reason, limit });
+        members.insert(read_key(&node)?, MemberFacts { same_key, refusal });
     }
     let alerts = from.alerts.into_iter();
     let alerts = alerts.map(|pb::bulletin::Alert { code, about, summary, hint, is_first_hand }| SharedAlert {
@@ -149,6 +192,7 @@ pub fn read_bulletin(from: pb::Bulletin) -> Result<(Origin, Bulletin), Malformed
         stuck: from.stuck,
         unsealed,
         handovers_ago_ms: from.handovers_ago_ms,
+        members,
     };
     Ok((Origin { author: read_key(&from.author)?, id: from.id, age_ms: from.age_ms }, bulletin.limited()))
 }

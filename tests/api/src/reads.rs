@@ -298,6 +298,9 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         caller: rest::access::Caller::default(),
         only_about: None,
         checked: None,
+        warnings: Default::default(),
+        shared: Default::default(),
+        refused: Default::default(),
     };
     for (name, role, count) in [
         (Some("zzz"), None, 0),

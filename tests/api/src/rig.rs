@@ -411,6 +411,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
             diverged: Gauge::default(),
             certificate: None,
             hooks: None,
+            followers: streams.clone(),
         }),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),
@@ -464,6 +465,7 @@ pub fn no_records() -> RecordsPart {
         accepts_raw: false,
         directory: watch::channel(None).1,
         has_no_validators: watch::channel(false).1,
+        exclusion: watch::channel(None).1,
         keys: Arc::default(),
         accepted: Arc::default(),
     }

@@ -104,8 +104,8 @@ fn read_first_page(BenchCluster { state, store, .. }: &BenchCluster) -> Result<(
 fn read_node_page(BenchCluster { state, store, .. }: &BenchCluster, at: usize) -> Result<()> {
     let Some(node) = state.queue.iter().cycle().nth(at) else { return Ok(()) };
     let reader = Reader { caller: Default::default(), shows_addresses: false, shows_others: true };
-    let (outlook, warnings, refused) = Default::default();
-    black_box(serde_json::to_vec(&explain(state, store, *node, None, &outlook, (&warnings, &refused), reader)?)?);
+    let outlook = Default::default();
+    black_box(serde_json::to_vec(&explain(state, store, *node, None, &outlook, Default::default(), reader)?)?);
     Ok(())
 }
 

@@ -8,6 +8,7 @@
 
 mod causes;
 mod lab;
+mod nodes;
 mod web;
 
 use std::path::Path;

@@ -1,11 +1,12 @@
 //! The operator's decisions about policies and settings in [`Scenario::Shipped`](crate::Scenario::Shipped).
 
+use kernel::operator::maintenance::{WindowEnd, WindowRequest};
 use kernel::policies::decide::Slot;
 use kernel::{Operation, RoundId, testing};
 
 use crate::raft::Id;
 use crate::world::{Event, World};
-use crate::{Micros, S, policies};
+use crate::{MS, Micros, S, policies};
 
 /// Number of rounds after which a longer interval is surely active.
 const ACTIVATION_ROUNDS: u64 = 6;
@@ -22,6 +23,10 @@ pub(crate) enum Decision {
     RollBack,
     /// `pingward bans lift --policy`, for the policy before the rollback.
     LiftBans,
+    /// `pingward maintenance add`, for the members with these bits.
+    OpenWindow { members: u32, length_us: Micros },
+    /// Many nodes are about to fail for a while. For this time, the operator approves no held move.
+    AwaitRecovery(Micros),
 }
 
 impl World {
@@ -38,6 +43,12 @@ impl World {
                 let upload = policies::upload(format!("tyrant:{ban_rounds}").as_bytes());
                 return self.propose_all(upload.installation(&seats, self.true_ms()));
             }
+            Decision::AwaitRecovery(length_us) => return self.tolerate_hold(self.now_us + length_us),
+            Decision::OpenWindow { members, length_us } => {
+                let nodes = (0..self.member_count()).filter(|at| members >> at & 1 == 1).map(|at| self.node_of(at));
+                let end = WindowEnd::After(length_us / MS);
+                Operation::AddMaintenance(WindowRequest { nodes: nodes.collect(), start_ms: None, end })
+            }
             Decision::AcceptMoves => Operation::AcceptMoves(Slot::Ban),
             Decision::RollBack => Operation::Rollback(Slot::Ban),
             Decision::LiftBans => {
@@ -45,7 +56,7 @@ impl World {
                 Operation::LiftPolicy { policy, since: RoundId(1) }
             }
         };
-        self.propose_all(vec![testing::operate(operation, "a mistaken policy", self.true_ms())]);
+        self.propose_all(vec![testing::operate(operation, "by the story", self.true_ms())]);
     }
 
     fn change_round_length(&mut self, interval_us: Micros) {

@@ -81,9 +81,10 @@ impl CauseKind {
     /// that from other faults.
     const fn words(self) -> (&'static str, &'static str) {
         match self {
-            Self::NoConnection => {
-                ("was not connected", "Start the node. If it runs, check its network and any health command.")
-            }
+            Self::NoConnection => (
+                "was not connected",
+                "Start the node. If it runs, see in its log whether it restarts, and check its network and any health command.",
+            ),
             Self::NoAnswer => (
                 "was connected, but did not answer",
                 "Check whether the node hangs, its machine is asleep or overloaded, or its health command fails.",

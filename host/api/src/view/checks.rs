@@ -179,6 +179,11 @@ impl MemberChecks {
         self.deciding().filter(|check| check.outcome == CheckOutcome::Failed.name())?.text.as_deref()
     }
 
+    /// A failed check, even if the member has passed at another super.
+    pub fn any_failure(&self) -> Option<&CheckView> {
+        self.supers.iter().find(|check| check.outcome == CheckOutcome::Failed.name())
+    }
+
     /// Why no check counts; `None` if one does, or if no super checked the member.
     pub fn unknown_reason(&self) -> Option<&str> {
         self.deciding().filter(|check| check.outcome == CheckOutcome::Unknown.name())?.text.as_deref()

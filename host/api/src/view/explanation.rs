@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::{
     Cause, EntryView, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks,
-    MoveView, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
+    MoveView, NodeWarning, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
 
 /// What was seen and decided about a member in a round, and what comes next.
@@ -317,11 +317,15 @@ pub struct Situation {
     pub held: Option<Cow<'static, str>>,
     /// A problem that needs attention; null if there is none.
     pub warning: Option<String>,
-    /// The limit of capacity at which the answering super refuses it; null if it has a place at any super.
+    /// All that is wrong with it, as in its detail.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warnings: Vec<NodeWarning>,
+    /// The limit of capacity at which a super refuses it; null if it has a place at any super.
     #[serde(default)]
     #[schema(required = true)]
     pub refused: Option<String>,
-    /// Why the answering super refuses its connections, at a limit or otherwise; null if it has a place at any super.
+    /// Why a super refuses its connections, at a limit or otherwise; null if it has a place at any super.
     #[serde(default)]
     #[schema(required = true)]
     pub refusal: Option<RefusalView>,
@@ -381,9 +385,17 @@ pub struct Advice {
 }
 
 impl Advice {
-    /// The sentence of a [`Paragraph`] that names the command.
+    /// The sentence of a [`Paragraph`] that names the command, and where to run it.
     pub fn command_sentence(&self) -> Option<String> {
-        self.command.as_ref().map(|command| format!("Run `{command}`."))
+        let command = self.command.as_ref()?;
+        let place = if self.cause == "verify" {
+            "In a super's folder, the operator runs"
+        } else if command.ends_with("--config node.toml") {
+            "In the node's folder on its machine, run"
+        } else {
+            "On any machine, run"
+        };
+        Some(format!("{place} `{command}`."))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use kernel::base::format::pluralize;
 use kernel::members::Member;
+use kernel::round::facts::Condition;
 use kernel::round::facts::ConditionCounts;
 use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
@@ -81,11 +82,12 @@ impl MembersByActivity {
         }
 
         let condition = state.facts_of(member).condition;
-        if state.is_active(node, member, condition, state.meta.settled_ms) {
-            self.active.add(condition, 1);
-        } else {
-            self.inactive.add(condition, 1);
-        }
+        let is_active = state.is_active(node, member, condition, state.meta.settled_ms);
+        // The pool lacks a member with a window, even while it works.
+        let has_window = condition != Condition::Out && state.expects_maintenance(member, 1);
+
+        let counts = if is_active { &mut self.active } else { &mut self.inactive };
+        counts.add(if has_window { Condition::Maintenance } else { condition }, 1);
     }
 }
 
@@ -151,7 +153,8 @@ pub struct NetworkHealth {
     pub nodes: u64,
     /// Number of endpoints in the pool; null unless a check is active.
     pub pool: Option<u64>,
-    /// Of `nodes`, those that have served within a day, by their condition in the last settled round.
+    /// Of `nodes`, those that have served within a day, by their condition in the last settled round. One with a window
+    /// counts as in maintenance, even if it works.
     #[serde(default)]
     #[schema(required = true)]
     pub active: Conditions,
@@ -276,7 +279,7 @@ fn assess_active(
     let nodes = expected(active);
     if nodes == 0 {
         let text = format!(
-            "The network is in maintenance: no node is up, and {}.",
+            "The network is in maintenance: no node serves outside a window, and {}.",
             count_is(active.maintenance, "in maintenance")
         );
         return (HealthState::Unknown, with_stoppages(text, stoppages));
@@ -412,7 +415,10 @@ mod tests {
                 text(&[(Up, 3), (Maintenance, 1)], None, None),
                 "is healthy: 3 of 3 nodes are up, and 1 other is in maintenance.",
             ),
-            (text(&[(Maintenance, 2)], None, None), "is in maintenance: no node is up, and 2 are in maintenance."),
+            (
+                text(&[(Maintenance, 2)], None, None),
+                "is in maintenance: no node serves outside a window, and 2 are in maintenance.",
+            ),
             (text(&[], None, None), "has no nodes."),
         ] {
             assert!(found.ends_with(end), "{found}");

@@ -86,7 +86,7 @@ pub struct NodeDetail {
     pub warning_causes: Vec<Cow<'static, str>>,
     /// The end of the certificate that the warning names, ms since 1970; null if it names none.
     pub certificate_until_ms: Option<u64>,
-    /// `ip:port` of another machine that was rejected for using the same key; `hidden` if the client may not see
+    /// `ip:port` of a second machine that connects with the same key; `hidden` if the client may not see
     /// addresses. Otherwise null.
     pub same_key: Option<String>,
     /// The last round in which it was up; null if there was none.
@@ -115,13 +115,8 @@ pub struct NodeDetail {
 
 impl NodeDetail {
     /// Describes a member.
-    pub fn of(
-        node: &NodeId,
-        member: &Member,
-        observation: &NodeObservation,
-        warning: Option<Warning>,
-        state: &State,
-    ) -> Self {
+    pub fn of(node: &NodeId, member: &Member, observation: &NodeObservation, state: &State) -> Self {
+        let warning = observation.warning();
         let profile = &member.profile;
         let hot = &member.hot;
         let earlier_objections = profile.owner.iter().flat_map(|owner| owner.earlier_objections.iter().flatten());

@@ -6,15 +6,18 @@ use std::collections::BTreeMap;
 use config::Role;
 use kernel::members::Member;
 use kernel::members::admission::AdmissionError;
+use kernel::members::warning::Warning;
 use kernel::{NodeId, RoundId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use wire::bulletin::Refusal;
 use wire::records::NodeInfo;
 
 use super::explanation::RoundExcuse;
 use super::lists::{ListMembership, labels_of};
 use super::{
-    CheckView, FormerKey, MemberChecks, PageLinks, ReliabilityColumns, StateView, format_ip, non_empty, nonzero_round,
+    CheckView, FormerKey, MemberChecks, NodeWarning, PageLinks, ReliabilityColumns, StateView, format_ip, non_empty,
+    nonzero_round,
 };
 use crate::pool::url_of;
 
@@ -43,9 +46,20 @@ pub struct NodeObservation {
     pub in_pool: bool,
     /// Its latest checks.
     pub checks: Option<MemberChecks>,
+    /// Its checks in the round of its last failure, if those are read from history.
+    pub earlier_checks: Option<MemberChecks>,
+    /// Why a super refuses it.
+    pub refusal: Option<Refusal>,
+    /// What the policies and the cluster's settings mean for it.
+    pub warnings: Vec<Warning>,
 }
 
 impl NodeObservation {
+    /// [`Self::warnings`] in one.
+    pub fn warning(&self) -> Option<Warning> {
+        Warning::join(self.warnings.iter().cloned().map(Some))
+    }
+
     /// The pool and the lists are public, so their endpoints are no secret.
     pub(super) fn shows_endpoint(&self, member: &Member) -> bool {
         self.shows_addresses || self.in_pool || member.is_listed()
@@ -175,6 +189,10 @@ pub struct NodeView {
     pub in_pool: bool,
     /// One of its latest checks that has the merged outcome; null if no super checked it.
     pub check: Option<CheckView>,
+    /// What else is wrong with it, beside `state_cause`. In a list, a failed check is named only if it was in the last round.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub warnings: Vec<NodeWarning>,
 }
 
 /// Estimates when a round was or will be settled, ms since 1970; rounds can be late.
@@ -247,6 +265,7 @@ impl NodeView {
             url: url_of(member, state).filter(|_| observation.shows_endpoint(member)),
             in_pool: observation.in_pool,
             check: observation.checks.as_ref().and_then(MemberChecks::deciding).cloned(),
+            warnings: NodeWarning::all_of(member, observation, state),
         }
     }
 }

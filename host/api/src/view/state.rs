@@ -322,6 +322,11 @@ impl Subject<'_> {
             return "works, but maintenance is declared for it".into();
         }
 
+        if let Some(check) = checks.and_then(MemberChecks::any_failure) {
+            let reply = check.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+            return format!("failed its check at {}{reply}", check.observer);
+        }
+
         match cluster.pool_return_round(member) {
             Some(round) => format!("has failed repeatedly, and must keep working until round {round} to get traffic"),
             None => "must pass its next check to get traffic".into(),

@@ -24,6 +24,10 @@ pub struct MemberSummary {
     pub shown_standings: BTreeMap<String, u64>,
     /// Up to 100 members whose suspension or ban waits for an operator.
     pub held: Vec<HeldMember>,
+    /// The number of all such members.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub held_total: usize,
     /// Number of members by their `state`; each ban in force counts as `banned`. States without a member are left out.
     #[serde(default)]
     #[schema(required = true, value_type = BTreeMap<String, u64>)]
@@ -127,6 +131,34 @@ pub struct HeldMember {
     pub name: Option<String>,
     /// Number of strikes.
     pub strikes: u16,
+}
+
+impl HeldMember {
+    /// Most members in a summary, and in a sentence.
+    const LISTED: usize = 100;
+    const NAMED: usize = 5;
+
+    /// The held members that a summary lists.
+    pub fn first_of(state: &State) -> Vec<Self> {
+        let held = state.held_members().into_iter().take(Self::LISTED);
+        held.map(|(node, member)| Self {
+            node: node.to_string(),
+            name: super::non_empty(&member.profile.name),
+            strikes: member.hot.strikes,
+        })
+        .collect()
+    }
+
+    /// The names of the first few of `total` members, such as `a, b, c, d, e and 7 more`.
+    pub fn names(held: &[Self], total: usize) -> String {
+        let first = held.iter().take(Self::NAMED);
+        let names: Vec<String> =
+            first.map(|it| it.name.clone().unwrap_or_else(|| it.node.chars().take(8).collect())).collect();
+        match total.saturating_sub(names.len()) {
+            0 => names.join(", "),
+            more => format!("{} and {more} more", names.join(", ")),
+        }
+    }
 }
 
 /// Each member counts once, so the other fields add up to `total`.

@@ -9,6 +9,8 @@ use commands::options::connection::HEADING;
 
 use super::*;
 
+mod hints;
+
 fn walk(command: &Clap, path: &str, visit: &mut dyn FnMut(&Clap, &str)) {
     visit(command, path);
     for inner in command.get_subcommands().filter(|inner| inner.get_name() != "help") {

@@ -8,7 +8,8 @@
 //!
 //! No mirror is fresher than its origin. So an origin has stopped only if the freshest mirrors are old too.
 //!
-//! A service that does not reply is left out when replies are compared.
+//! A service that does not reply is left out when replies are compared. So is a failure in a window of maintenance. A pass
+//! there still counts, or an owner could excuse broken mirrors by a window for the healthy ones.
 //!
 //! Mirrors follow the deletion of a [file](super::files) one by one, so for that cause the early ones count too, although
 //! their failures have become their own.
@@ -151,26 +152,35 @@ impl<'a> Evidence<'a> {
         };
 
         if checks.seats.iter().any(|(_, columns)| columns.outcomes.contains(&CheckOutcome::Failed.code())) {
-            let members = state.queued().map(|(_, member)| member).enumerate();
-            let working: Vec<usize> =
-                members.filter(|(_, member)| evidence.was_working(member)).map(|(at, _)| at).collect();
-            let is_unanswered = |at: usize| checks.outcome(at) == CheckOutcome::Failed && !evidence.has_reply(at);
-            evidence.unanswered = working.iter().filter(|at| is_unanswered(**at)).count();
-            evidence.working = working.len();
-
-            let members = state.queued().map(|(_, member)| member).enumerate();
-            let proven: Vec<usize> =
-                members.filter(|(_, member)| has_passed_before(member) || !knows_passes).map(|(at, _)| at).collect();
-            for (seat, columns) in &checks.seats {
-                let view = evidence.view_of(working.iter().filter_map(|at| columns.get(*at)));
-                evidence.views.insert(*seat, view);
-
-                let results = proven.iter().filter_map(|at| columns.get(*at));
-                evidence.file_counts.insert(*seat, FileCounts::of(results.map(|result| result.verdict), reasons));
-            }
+            evidence.compare_services();
         }
-
         evidence
+    }
+
+    fn compare_services(&mut self) {
+        let Self { state, checks, .. } = *self;
+        let members: Vec<(usize, &Member)> = state.queued().map(|(_, member)| member).enumerate().collect();
+
+        let working: Vec<_> = members.iter().filter(|(at, member)| self.was_working(*at, member)).collect();
+        let failed = working.iter().filter(|(at, _)| checks.outcome(*at) == CheckOutcome::Failed);
+        self.unanswered = failed.filter(|(at, _)| !self.has_reply(*at)).count();
+        self.working = working.len();
+
+        let proven: Vec<_> =
+            members.iter().filter(|(_, member)| has_passed_before(member) || !self.knows_passes).collect();
+        for (seat, columns) in &checks.seats {
+            let view = self.view_of(working.iter().filter_map(|(at, member)| self.unplanned(member, columns.get(*at))));
+            self.views.insert(*seat, view);
+
+            let results = proven.iter().filter_map(|(at, member)| self.unplanned(member, columns.get(*at)));
+            let counts = FileCounts::of(results.map(|result| result.verdict), self.reasons);
+            self.file_counts.insert(*seat, counts);
+        }
+    }
+
+    /// A member's result, unless it is a failure in a window.
+    fn unplanned(&self, member: &Member, result: Option<CheckResult>) -> Option<CheckResult> {
+        result.filter(|result| result.verdict.outcome == CheckOutcome::Passed || !self.state.expects_failure(member))
     }
 
     /// The failures of the member at a position, including this round's; `None` if it has passed since the last one.
@@ -208,8 +218,11 @@ impl<'a> Evidence<'a> {
     }
 
     /// Whether other services are compared with a member's. One that has never passed shows no change.
-    fn was_working(&self, member: &Member) -> bool {
+    fn was_working(&self, at: usize, member: &Member) -> bool {
         let Some(data) = member.profile.service.as_deref() else { return false };
+        if self.state.expects_failure(member) && self.checks.outcome(at) != CheckOutcome::Passed {
+            return false;
+        }
         data.failure.is_none_or(|failure| !failure.is_own) && (has_passed_before(member) || !self.knows_passes)
     }
 
@@ -239,7 +252,7 @@ impl<'a> Evidence<'a> {
         }
 
         // No origin explains a silence, and the link to the only member has a test of its own.
-        let is_silent_alone = self.working == 1 && self.was_working(member) && !self.has_reply(at);
+        let is_silent_alone = self.working == 1 && self.was_working(at, member) && !self.has_reply(at);
         if is_silent_alone && member.is_listed() && self.state.is_only_working_member(at) {
             return Comparison::Lone;
         }
@@ -257,7 +270,7 @@ impl<'a> Evidence<'a> {
 
         // If the only service that was working fails, then all do. So do all that reply, if the only one is behind.
         let left_out = if matches!(self.symptom(result), Symptom::Behind(_)) { self.unanswered } else { 0 };
-        let is_only_one = self.working - left_out == 1 && self.was_working(member) && has_passed_before(member);
+        let is_only_one = self.working - left_out == 1 && self.was_working(at, member) && has_passed_before(member);
         all.comparison().unwrap_or(if is_only_one { Comparison::Shared } else { Comparison::Lone })
     }
 
@@ -278,7 +291,8 @@ impl<'a> Evidence<'a> {
         let Some(view) = self.views.get(&seat) else { return Resemblance::default() };
         let usual = self.state.meta.usual_times.iter().flatten().find(|usual| usual.seat == seat);
         let all = self.compare(view, usual, failed);
-        let own_result = self.checks.result_of(seat, at).filter(|_| self.was_working(member));
+        let own_result =
+            self.unplanned(member, self.checks.result_of(seat, at)).filter(|_| self.was_working(at, member));
         let own = self.compare(&self.view_of(own_result), usual, failed);
 
         Resemblance {

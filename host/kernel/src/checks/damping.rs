@@ -6,7 +6,7 @@
 //!
 //! A round counts by the share of its checks that failed, because three supers see three times as many failures as one.
 //! Failed rounds in a row are at most one failure, so a repaired service returns with its first pass. A failure that most
-//! other members share does not count.
+//! other members share does not count, and neither does one in a window of maintenance.
 
 use minicbor::{Decode, Encode};
 

@@ -117,6 +117,15 @@ impl Finding {
         if wrong > 0 { Self::Failed { has_reply: true, failed } } else { Self::Passed { ip, failed } }
     }
 
+    /// What the pool remembers of the finding in a window of maintenance.
+    pub(super) const fn without_failure(self) -> Self {
+        match self {
+            Self::Passed { ip, .. } => Self::Passed { ip, failed: FailedShare::NONE },
+            Self::Failed { .. } => Self::NoResult,
+            Self::Shared(_) | Self::CatchingUp { .. } | Self::Gone | Self::NoResult => self,
+        }
+    }
+
     /// Whether the component could grade a reply of the service.
     pub(crate) fn has_reply(self) -> bool {
         match self {

@@ -247,6 +247,16 @@ impl State {
         failures.return_round(&self.meta.settings).filter(|round| *round > self.meta.settled)
     }
 
+    /// The last round of the latest failure that the pool remembers of a member; `None` if it remembers none.
+    pub fn last_failed_round(&self, member: &Member) -> Option<RoundId> {
+        let damping = member.profile.service.as_deref()?.damping?;
+        Some(if damping.failing_since.is_some() {
+            self.meta.settled
+        } else {
+            RoundId(damping.recovered.0.saturating_sub(1))
+        })
+    }
+
     /// Applies the findings of a round, of which there is one for each member, in the queue or not. `is_after_outage`:
     /// whether the supers had an outage during the round. Call this before the queue changes.
     pub(super) fn renew_pool(
@@ -260,11 +270,14 @@ impl State {
         let field = self.field(findings, round);
         let is_interrupted = is_after_outage || self.meta.pool_renewal.is_some_and(|renewal| renewal.is_interrupted);
 
+        let are_planned: Vec<bool> = self.members.values().map(|member| self.expects_failure(member)).collect();
+
         let mut keeps_failure = false;
         let mut keeps_unchecked = false;
-        for ((node, member), finding) in self.members.iter_mut().zip(findings) {
+        for (((node, member), finding), is_planned) in self.members.iter_mut().zip(findings).zip(are_planned) {
             let Some(data) = member.profile.service.as_deref() else { continue };
-            let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
+            let remembered = if is_planned { finding.without_failure() } else { *finding };
+            let failures = RecentFailures::of(data).after(remembered, round, &self.meta);
             let is_steady = failures.may_return(&self.meta.settings, round);
 
             let last_place = match finding {

@@ -23,6 +23,7 @@ mod calls;
 mod damping;
 mod files;
 mod merging;
+mod planned;
 mod pool;
 mod rounds;
 mod timing;

@@ -24,7 +24,7 @@ impl State {
         if member.is_on_list() {
             return Some("it is on a list: take its row out, and sync the list first".into());
         }
-        // Its server could otherwise be listed again at once, for another owner.
+        // Its id could otherwise be listed again at once, and get another owner.
         if member.is_claimed() && member.retirement().is_none() {
             return Some("an owner has claimed it: it is forgotten after `guardrails.forget_days`".into());
         }

@@ -59,6 +59,13 @@ impl Warning {
         Self { certificate, ..Self::new(WarningCause::Certificate, text) }
     }
 
+    /// `from` is the address of the second machine; `None` if the reader may not see it.
+    pub fn about_same_key(from: Option<&str>) -> Self {
+        let from = from.map(|from| format!(" from {from}")).unwrap_or_default();
+        let text = format!("a second machine connects{from} with the same key: give it a key of its own");
+        Self::new(WarningCause::DuplicateKey, text)
+    }
+
     /// All these warnings in one; `None` if there are none.
     pub fn join(warnings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let mut warnings: Vec<_> = warnings.into_iter().flatten().collect();
@@ -88,7 +95,12 @@ impl State {
     /// Warns a member that its version will be rejected, that the cluster pays nobody, or that its certificate expires.
     /// The text does not change from round to round.
     pub fn cluster_warning(&self, node: &NodeId) -> Option<Warning> {
-        let member = self.members.get(node)?;
+        Warning::join(self.cluster_warnings(node).into_iter().map(Some))
+    }
+
+    /// The parts of [`Self::cluster_warning`].
+    pub fn cluster_warnings(&self, node: &NodeId) -> Vec<Warning> {
+        let Some(member) = self.members.get(node) else { return Vec::new() };
         let version = member.profile.version;
         let outdated = self
             .meta
@@ -109,7 +121,7 @@ Warning::new(WarningCause::Outdated, text)
             Warning::new(WarningCause::Unpaid, text)
         });
 
-        Warning::join([outdated, unpaid, self.certificate_warning(node, member)])
+        [outdated, unpaid, self.certificate_warning(node, member)].into_iter().flatten().collect()
     }
 }
 

@@ -9,6 +9,7 @@ mod advice;
 mod checks;
 mod claims;
 mod facts;
+pub(crate) mod last_failure;
 mod listed;
 mod outages;
 pub(crate) mod route;
@@ -24,7 +25,8 @@ use api::view::explanation::{
 };
 use api::view::{
     Cause, CauseKind, FaultView, FormerKey, KeyView, LastRound, ListMembership, MaintenanceWindow, MemberChecks,
-    MoveView, ReliabilityView, RoundSummary, StateView, last_success_ms, name_of, non_empty, nonzero_round,
+    MoveView, NodeObservation, NodeWarning, RefusalView, ReliabilityView, RoundSummary, StateView, last_success_ms,
+    name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -39,15 +41,14 @@ use kernel::round::facts::{Observation, RoundFacts};
 use kernel::round::{Presence, fact};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
-use kernel::{Digest, NodeId, RoundId, Standing, State};
+use kernel::{NodeId, RoundId, Seat, Standing, State};
+use last_failure::{read_last_failure, round_to_search};
 use rest::access::Caller;
 use store::{Store, StoreError};
 pub use stored::StoredChecks;
 use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
-use supernode::early_warnings::EarlyWarnings;
 use supernode::outages::OutageReader;
 use supernode::read_state::ReadState;
-use supernode::refused_members::RefusedMembers;
 
 use crate::rounds::days::{DailyPresence, expected_rounds};
 
@@ -110,8 +111,6 @@ struct Background {
     fault: Option<CauseKind>,
     /// The member's part of the round that led to its standing, if that is warned or worse.
     cause_grounds: Option<Grounds>,
-    /// The member's warnings without the early one.
-    cluster_warning: Option<String>,
     /// Whether the thresholds are later than the ban policy wants.
     is_delayed_by_guardrail: bool,
     is_outdated: bool,
@@ -134,7 +133,7 @@ struct Background {
 
 impl Background {
     fn of(
-        (node, member): (&NodeId, &Member),
+        member: &Member,
         stored: &StoredRound,
         latest: RoundFacts,
         latest_grounds: Option<&Grounds>,
@@ -157,7 +156,6 @@ impl Background {
             shares_silence: api::view::shares_silence(member),
             fault: fault_of(member, latest, latest_grounds, stored.cause_grounds.as_ref()),
             cause_grounds: stored.cause_grounds.clone(),
-            cluster_warning: state.cluster_warning(node).map(|warning| warning.text),
             is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
             is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
             is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(member),
@@ -186,7 +184,7 @@ pub fn explain(
     node: NodeId,
     round: Option<RoundId>,
     outlook: &Outlook,
-    (warnings, refused): (&EarlyWarnings, &RefusedMembers),
+    mut observation: NodeObservation,
     Reader { caller, shows_addresses, shows_others }: Reader,
 ) -> Result<Explanation, ExplainError> {
     let found = cluster.read_state(|state| {
@@ -210,13 +208,14 @@ pub fn explain(
     let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
     let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
 
-    let part = |slot, reason: Option<u16>| {
-        let policy = stored.policy(slot).zip(reason);
-        policy.map(|(digest, reason)| policy_part(store, &stored, (slot, digest), reason)).transpose()
-    };
-    let ban_policy = part(Slot::Ban, stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason)))?;
-    let reward_policy = part(Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
-    let check_policy = part(Slot::Check, Some(0))?;
+    let ban_reason = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
+    let ban_policy = policy_part(store, &stored, Slot::Ban, ban_reason)?;
+    let reward_policy = policy_part(store, &stored, Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
+    let check_policy = policy_part(store, &stored, Slot::Check, Some(0))?;
+
+    if let Some(round) = cluster.read_state(|state| round_to_search(&node, state)) {
+        observation.earlier_checks = read_last_failure(cluster, store, &node, round)?;
+    }
 
     let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
     let latest_grounds = if stored.round == settled {
@@ -234,8 +233,8 @@ pub fn explain(
     let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
     let failure = failure.map(String::from);
 
-    let background = cluster
-        .read_state(|state| Background::of((&node, &member), &stored, latest, latest_grounds.as_ref(), outlook, state));
+    let background =
+        cluster.read_state(|state| Background::of(&member, &stored, latest, latest_grounds.as_ref(), outlook, state));
 
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
@@ -276,10 +275,11 @@ pub fn explain(
             }),
             now: Situation {
                 state: StateView::of(&node, &member, latest_checks.as_ref(), state),
-                warning: warnings.of(state, &node).map(|warning| warning.text),
+                warning: observation.warning().map(|warning| warning.text),
+                warnings: NodeWarning::all_of(&member, &observation, state),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
-                refused: refused.limit(&node, state),
-                refusal: refused.refusal(&node, state),
+                refused: observation.refusal.as_ref().and_then(|refusal| refusal.limit.clone()),
+                refusal: observation.refusal.clone().map(|it| RefusalView { code: it.code.into(), reason: it.reason }),
                 checks: latest_checks,
                 in_pool,
                 old_in_pool: pool_entry.is_some_and(|entry| entry.is_old),
@@ -356,18 +356,20 @@ fn read_latest(
     read_member_grounds(cluster, store, member, settled)
 }
 
+/// `None` if the slot had no policy, or that gave the member no reason code.
 fn policy_part(
     store: &Store,
     stored: &StoredRound,
-    (slot, digest): (Slot, Digest),
-    reason: u16,
-) -> Result<PolicyPart, StoreError> {
+    slot: Slot,
+    reason: Option<u16>,
+) -> Result<Option<PolicyPart>, StoreError> {
+    let Some((digest, reason)) = stored.policy(slot).zip(reason) else { return Ok(None) };
     let part = stored.record.as_ref().and_then(|record| record.slot_record(slot));
     let row = store.past_policy(digest)?;
     let description = row.as_ref().map(|row| &row.description);
     let fault = part.and_then(|part| part.fault.as_ref());
 
-    Ok(PolicyPart {
+    Ok(Some(PolicyPart {
         policy: digest.to_string(),
         name: description.and_then(|description| non_empty(&description.name)),
         version: description.and_then(|description| non_empty(&description.version)),
@@ -376,7 +378,7 @@ fn policy_part(
             .filter(|_| fault.is_none())
             .and_then(|description| non_empty(description.reason_text(reason))),
         fault: fault.map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
-    })
+    }))
 }
 
 /// The checks in a member's part of a round, with the texts of the component that was active then.
@@ -391,8 +393,8 @@ fn member_checks(
 
     let reasons = reasons_of(store, checks.policy)?;
     let mut view = cluster.read_state(|state| {
-        let name = |seat| name_of(state, &sightings.iter().find(|sighting| sighting.seat == seat)?.observer?);
-        MemberChecks::of((round, checks.mode, checks.is_excused), &checks.results, name, &reasons)
+        let round = (round, checks.mode, checks.is_excused);
+        MemberChecks::of(round, &checks.results, |seat| observer_name(sightings, seat, state), &reasons)
     });
 
     // The record of a ban has the texts itself, because it can outlive the component's description.
@@ -409,8 +411,12 @@ fn member_checks(
     Ok(Some(view))
 }
 
-fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenView {
-    let sighting = |sighting: &Sighting| SightingView {
+fn observer_name(sightings: &[Sighting], seat: Seat, state: &State) -> Option<String> {
+    name_of(state, &sightings.iter().find(|sighting| sighting.seat == seat)?.observer?)
+}
+
+fn sighting_view(sighting: &Sighting, state: &State) -> SightingView {
+    SightingView {
         seat: sighting.seat.0,
         node: sighting.observer.map(|node| node.to_string()),
         name: sighting.observer.and_then(|node| name_of(state, &node)),
@@ -421,13 +427,17 @@ fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenV
             PingResult::NoReport => "no_report".into(),
         },
         rtt_us: Some(sighting.rtt_us).filter(|us| *us > 0),
-    };
+    }
+}
+
+fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenView {
+    let sightings = grounds.sightings.iter().filter(|_| grounds.facts & fact::LISTED == 0);
     let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
 
     SeenView {
         presence: grounds.presence.name().map(Into::into),
         facts: facts.map(|(_, name)| name.into()).collect(),
-        supers: grounds.sightings.iter().filter(|_| grounds.facts & fact::LISTED == 0).map(sighting).collect(),
+        supers: sightings.map(|sighting| sighting_view(sighting, state)).collect(),
         checks,
     }
 }
@@ -456,12 +466,12 @@ fn situation_of(
     let may_object = member.may_object(&state.meta);
     let rejection = member.objection().and_then(|last| last.answer.as_ref()).filter(|answer| !answer.accepted);
     let pause_end_ms = rejection.map(|answer| answer.time_ms.saturating_add(OBJECTION_PAUSE_MS));
-    let with_value = |key: String| member.label(&key).map(|value| (key, value.to_owned()));
+    let labels = state.active_number_labels().into_iter();
 
     Situation {
         state: StateView::default(),
         pays: state.pays_points(),
-        number_labels: state.active_number_labels().into_iter().filter_map(with_value).collect(),
+        number_labels: labels.filter_map(|key| member.label(&key).map(|value| (key, value.to_owned()))).collect(),
         round: settled.0,
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),
@@ -495,6 +505,7 @@ fn situation_of(
         suspect_rounds: state.meta.suspect_rounds,
         held: None,
         warning: None,
+        warnings: Vec::new(),
         refused: None,
         refusal: None,
         thresholds: thresholds.collect(),

@@ -21,7 +21,7 @@ pub(crate) mod summary;
 
 use api::problem::{Code, Problem};
 use api::text::format_utc;
-use api::view::{HistoryLinks, MoveView, NodeDetail, successor};
+use api::view::{HistoryLinks, MoveView, NodeDetail, NodeObservation, successor};
 use axum::extract::State;
 use kernel::NodeId;
 use kernel::State as Cluster;
@@ -36,6 +36,7 @@ use utoipa::ToSchema;
 
 use crate::App;
 use crate::conditions::Tagged;
+use crate::explain::last_failure::{read_last_failure, round_to_search};
 use crate::nodes::observations::Observations;
 use crate::path::PathParam;
 use crate::response::{Freshness, ReadResponse};
@@ -55,14 +56,25 @@ pub async fn node(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<NodeDetail>, Problem> {
     let observations = Observations::read(&app, caller)?;
-    let warnings = app.part.warnings.borrow().clone();
+    let freshness = app.await_freshness(query.level()).await?;
 
-    let detail = app.read(app.await_freshness(query.level()).await?, move |state| {
-        let observation = observations.with_service(&node, state);
+    let mut earlier_checks = None;
+    if let Some(round) = app.peek(move |state| round_to_search(&node, state)).await? {
+        let group = app.part.group.clone();
+        let stored = app.history(
+            Freshness::LOCAL,
+            move |store| read_last_failure(&group, store, &node, round),
+            |checks, _| checks,
+        );
+        earlier_checks = stored.await?.body;
+    }
+
+    let detail = app.read(freshness, move |state| {
+        let observation = NodeObservation { earlier_checks, ..observations.with_service(&node, state) };
         let other = || observations.others(state).remove(&node);
         match state.members.get(&node) {
             Some(member) => {
-                let detail = NodeDetail::of(&node, member, &observation, warnings.of(state, &node), state);
+                let detail = NodeDetail::of(&node, member, &observation, state);
                 let is_unchecked = member.ban(state.meta.settled).is_some() && !state.runs_again(member);
                 let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
                 Ok((ban_round, (state.member_tag(&node), detail)))

@@ -24,11 +24,12 @@ mod tests;
 mod tracker;
 mod validators;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::view::{Alert, ClusterAlerts};
+use api::view::{Alert, ClusterAlerts, HeldMember};
 pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
 pub use condition::Health;
@@ -52,10 +53,11 @@ pub(crate) use tracker::AlertTracker;
 #[cfg(test)]
 pub(crate) use tracker::tests::TestSuper;
 use validators::ValidatorReadings;
-use wire::bulletin::{Bulletin, SharedAlert};
+use wire::bulletin::{Bulletin, MemberFacts, SharedAlert};
 
 use crate::checks::Checker;
 use crate::checks::problems::CheckWatch;
+use crate::connected_followers::ConnectedFollowers;
 use crate::findings::Findings;
 use crate::group::Group;
 use crate::other_cluster::OtherCluster;
@@ -79,6 +81,7 @@ pub struct Alerts {
     node: NodeId,
     group: Group,
     hub: Hub,
+    followers: ConnectedFollowers,
     audit_reports: AuditReports,
     checker: Checker,
     policies: PolicyManager,
@@ -101,6 +104,7 @@ pub struct AlertSources {
     pub group: Group,
     pub store: Arc<Store>,
     pub hub: Hub,
+    pub followers: ConnectedFollowers,
     pub audit_reports: AuditReports,
     pub checker: Checker,
     pub policies: PolicyManager,
@@ -130,8 +134,19 @@ struct AlertState {
 impl Alerts {
     /// Starts without alerts.
     pub fn new(sources: AlertSources) -> Self {
-        let AlertSources { node, group, store, hub, audit_reports, checker, policies, diverged, certificate, hooks } =
-            sources;
+        let AlertSources {
+            node,
+            group,
+            store,
+            hub,
+            followers,
+            audit_reports,
+            checker,
+            policies,
+            diverged,
+            certificate,
+            hooks,
+        } = sources;
         let state = AlertState {
             is_watching: false,
             settled: (RoundId(0), Instant::now()),
@@ -147,6 +162,7 @@ impl Alerts {
             node,
             group,
             hub,
+            followers,
             audit_reports,
             checker,
             policies,
@@ -244,9 +260,21 @@ impl Alerts {
             quorum_for_ms: quorum_for.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
             stuck: health.stuck_batches.clone(),
             unsealed: self.hub.unsealed(),
+            members: self.member_facts(),
             ..Bulletin::default()
         };
         self.hub.bulletins().post(cluster, health.members.iter().map(|member| member.key).collect(), bulletin);
+    }
+
+    fn member_facts(&self) -> BTreeMap<NodeId, MemberFacts> {
+        let mut all: BTreeMap<NodeId, MemberFacts> = BTreeMap::new();
+        for (node, refusal) in self.group.read(|state| self.refused_members.to_share(state)) {
+            all.entry(node).or_default().refusal = Some(refusal);
+        }
+        for (node, from) in self.followers.same_keys() {
+            all.entry(node).or_default().same_key = Some(from);
+        }
+        all
     }
 
     /// The alerts after the last check, with what this super knew then.
@@ -403,6 +431,7 @@ impl Health {
             has_lost_history: state.has_lost_history(),
             unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
             held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
+            held_nodes: HeldMember::names(&HeldMember::first_of(state), state.held_members().len()),
             suspect_rounds: decisions::suspect_rounds(state, causes),
             unready_policies: decisions::unready_policies(state, node),
             failing_policies: decisions::failing_policies(state),

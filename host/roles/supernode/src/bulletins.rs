@@ -10,12 +10,27 @@ use kernel::NodeId;
 use kernel::supers::handover::WINDOW_MS;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use wire::bulletin::{Bulletin, Origin, read_bulletin, write_bulletin};
+use wire::bulletin::{Bulletin, Origin, Refusal, read_bulletin, write_bulletin};
 use wire::message::Malformed;
 use wire::pb;
 
 /// An older bulletin says nothing about now.
 const FRESH: Duration = Duration::from_secs(10);
+
+/// What all supers know about members at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct SharedFacts(Vec<Arc<Bulletin>>);
+
+impl SharedFacts {
+    /// The address of a second machine with the member's key.
+    pub fn same_key(&self, node: &NodeId) -> Option<String> {
+        self.0.iter().find_map(|bulletin| bulletin.members.get(node)?.same_key.clone())
+    }
+
+    pub fn refusal(&self, node: &NodeId) -> Option<Refusal> {
+        self.0.iter().find_map(|bulletin| bulletin.members.get(node)?.refusal.clone())
+    }
+}
 
 /// Clones share the bulletins.
 #[derive(Clone, Debug)]
@@ -74,6 +89,11 @@ impl Bulletins {
     /// The fresh bulletins, including that of this super.
     pub(crate) fn fresh(&self) -> BTreeMap<NodeId, Arc<Bulletin>> {
         self.board.lock().fresh().map(|(author, posted)| (author, Arc::clone(&posted.bulletin))).collect()
+    }
+
+    /// The facts in the fresh bulletins. Every super reads them in the same order, and so finds the same.
+    pub fn facts(&self) -> SharedFacts {
+        SharedFacts(self.fresh().into_values().collect())
     }
 
     /// The fresh bulletin of the leader; `None` if there is none, or if this super leads.

@@ -46,6 +46,11 @@ impl ConnectedFollowers {
         self.read(BTreeMap::len)
     }
 
+    /// The followers whose key a second machine uses, each with that machine's address.
+    pub fn same_keys(&self) -> Vec<(NodeId, String)> {
+        self.read(|all| all.iter().filter_map(|(node, stream)| Some((*node, stream.same_key.clone()?))).collect())
+    }
+
     /// Reads all streams under one lock.
     pub fn read<T>(&self, reader: impl FnOnce(&BTreeMap<NodeId, ConnectionInfo>) -> T) -> T {
         reader(&self.by_node.read())

@@ -45,10 +45,15 @@ impl EarlyWarnings {
 
     /// All warnings for a member in one; `None` if there are none.
     pub fn of(&self, state: &State, node: &NodeId) -> Option<Warning> {
+        Warning::join(self.all_of(state, node).into_iter().map(Some))
+    }
+
+    /// The parts of [`Self::of`].
+    pub fn all_of(&self, state: &State, node: &NodeId) -> Vec<Warning> {
         // The state may be a round ahead, in which the member has answered.
         let is_missing = state.members.get(node).is_some_and(|member| state.is_missing(member));
         let early = self.outlooks.get(node).filter(|_| is_missing).and_then(Outlook::warning);
-        Warning::join([early, state.cluster_warning(node), self.unpaid.warning(state, node)])
+        early.into_iter().chain(state.cluster_warnings(node)).chain(self.unpaid.warning(state, node)).collect()
     }
 }
 

@@ -12,6 +12,7 @@ use kernel::base::limits::FULL_RETRY_ROUNDS;
 use kernel::members::{HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
+use wire::bulletin::{self, Refusal};
 
 /// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
@@ -202,13 +203,17 @@ impl RefusedMembers {
     }
 
     /// Why a member is kept out.
-    pub fn refusal(&self, node: &NodeId, state: &State) -> Option<RefusalView> {
-        self.rejection(node, state).as_ref().map(view_of)
+    pub fn refusal(&self, node: &NodeId, state: &State) -> Option<Refusal> {
+        let rejection = self.rejection(node, state)?;
+        let RefusalView { code, reason } = view_of(&rejection);
+        let limit = if let HelloRejection::Full { what, .. } = rejection { Some(what) } else { None };
+        Some(Refusal { code: code.into(), reason, limit })
     }
 
-    /// The limit that keeps a member out.
-    pub fn limit(&self, node: &NodeId, state: &State) -> Option<String> {
-        if let HelloRejection::Full { what, .. } = self.rejection(node, state)? { Some(what) } else { None }
+    /// The refusals of as many members as a bulletin holds.
+    pub(crate) fn to_share(&self, state: &State) -> Vec<(NodeId, Refusal)> {
+        let nodes: Vec<NodeId> = self.0.read().members.keys().copied().take(bulletin::MEMBERS).collect();
+        nodes.into_iter().filter_map(|node| Some((node, self.refusal(&node, state)?))).collect()
     }
 
     fn rejection(&self, node: &NodeId, state: &State) -> Option<HelloRejection> {
@@ -292,7 +297,9 @@ mod tests {
         let hot = &mut state.members.get_mut(&placed).unwrap().hot;
         (hot.queue_state, hot.presence) = (QueueState::Queued, Presence::Up);
 
-        assert!(refused.limit(&placed, &state).is_none() && refused.limit(&unplaced, &state).is_some());
+        assert!(
+            refused.refusal(&placed, &state).is_none() && refused.refusal(&unplaced, &state).unwrap().limit.is_some()
+        );
         let listed = refused.view(&state).unwrap().nodes.into_iter().map(|it| (it.name, it.member));
         assert_eq!(listed.collect::<Vec<_>>(), [(Some("b".into()), true), (None, false)]);
 

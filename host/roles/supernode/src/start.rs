@@ -139,6 +139,7 @@ fn create_part(
         group: group.clone(),
         store: Arc::clone(store),
         hub: hub.clone(),
+        followers: streams.clone(),
         audit_reports: audit_reports.clone(),
         checker: checker.clone(),
         policies: policies.clone(),

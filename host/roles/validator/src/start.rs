@@ -208,6 +208,7 @@ impl Startup<'_> {
             accepts_raw: config.records.raw_open,
             directory: self.directory_cache.directory(),
             has_no_validators: watch::channel(false).1,
+            exclusion: watch::channel(None).1,
             keys: Arc::new(RecordKeys::in_folder(self.folder.map(Path::to_path_buf))),
             accepted: Arc::default(),
         }

@@ -56,7 +56,7 @@ pub enum DialError {
         source: io::Error,
     },
     /// No process answers at the address, or the TLS handshake failed.
-    #[error("{address} cannot be reached; is that node running, and is this its listen.grpc?")]
+    #[error("{address} cannot be reached; is that node running at this address, and does no firewall block the way?")]
     Connect {
         /// The super's `host:port`.
         address: String,

@@ -12,6 +12,7 @@ use local::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;
 use rest::metrics::Series;
+use rest::watch::Remark;
 use store::{RecordTotals, StoreError};
 use tokio::sync::watch;
 
@@ -46,6 +47,8 @@ pub struct RecordsPart {
     pub directory: watch::Receiver<Option<Arc<Directory>>>,
     /// Whether a super has reported that the cluster has no validators, and so no records.
     pub has_no_validators: watch::Receiver<bool>,
+    /// Why the supers accept no records from this node, such as its ban.
+    pub exclusion: watch::Receiver<Option<Problem>>,
     pub keys: Arc<RecordKeys>,
     pub accepted: Arc<AcceptedRecords>,
 }
@@ -86,6 +89,24 @@ impl RecordsPart {
 
     fn failure(&self) -> Option<String> {
         self.stores().and_then(|stores| stores.failure()).or_else(|| self.open_failure.borrow().clone())
+    }
+
+    /// Why this node stores no new records at the moment.
+    pub(crate) fn obstacle(&self) -> Option<Remark> {
+        if let Some(why) = self.failure() {
+            return Some(Remark::NotStoring(why));
+        }
+
+        let sync = self.sync.borrow().clone()?;
+        if sync.mode() == SyncMode::OnRequest {
+            Some(Remark::StoresNone)
+        } else if sync.is_refused() {
+            Some(Remark::NotStoring(REFUSAL.into()))
+        } else if !sync.stores().retention().has_budget() {
+            Some(Remark::NotStoring("its disk has too little free space".into()))
+        } else {
+            (!sync.is_current()).then_some(Remark::Unconfirmed)
+        }
     }
 
     /// Why this node may lack sealed records within its limits.

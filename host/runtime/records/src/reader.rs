@@ -94,6 +94,7 @@ impl RecordReader for RecordsPart {
     }
 
     fn source(&self) -> Box<dyn Source> {
+        let part = self.clone();
         Box::new(LocalStore {
             sync: self.sync.clone(),
             sealed: self.feed.complete_to(),
@@ -102,6 +103,8 @@ impl RecordReader for RecordsPart {
             has_no_validators: self.has_no_validators.clone(),
             accepted: Arc::clone(&self.accepted),
             export: None,
+            find_obstacle: Box::new(move || part.obstacle()),
+            hindered_since: None,
         })
     }
 }

@@ -222,7 +222,13 @@ pub(crate) async fn order_or_find(
     node: NodeId,
     record: Record,
 ) -> Result<Result<OrderedRecord, Rejection>, Problem> {
+    if let Some(problem) = part.exclusion.borrow().clone() {
+        return Err(problem);
+    }
+
     let result = part.ingress.submit(record.clone()).await.map_err(|rejection| match Problem::from(rejection) {
+        // The node has learned of its ban during the attempts.
+        problem if problem.code == Code::NoSuper => part.exclusion.borrow().clone().unwrap_or(problem),
         // An earlier attempt of this request may have reached the supers.
         problem if problem.code == Code::WrongCluster => problem.hint(other_cluster_hint(&record)),
         problem => problem,
@@ -256,7 +262,8 @@ fn refusal(rejection: Rejection, author: NodeId) -> Problem {
     let detail = format!("the fee for this record is {fee}, and the author's wallet has {balance}");
     Problem { detail, ..rejection.into() }.hint(format!(
         "nothing was charged. A member fills this wallet with `pingward claim --amount POINTS --to {author}`, or with \
-         `pingward transfer`"
+         `pingward transfer`. It lacks {}; a new wallet also pays guardrails.wallet_fee, by default 1 point",
+        pluralize(&needed.0.saturating_sub(balance.0), "point", "points")
     ))
 }
 

@@ -17,7 +17,7 @@ use rest::watch::{After, BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source,
 use rest::{Answer, store_failed};
 use store::{Records, StoreError};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use wire::records::record_with_shared_proofs;
 
 use self::export::Export;
@@ -26,6 +26,9 @@ use crate::sync::{RecordSync, SyncMode};
 
 /// How long an export waits for a node that has just started to open its stores.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A start or a new connection ends within this time, so a shorter obstacle is worth no remark.
+const OBSTACLE_DELAY: Duration = Duration::from_secs(10);
 
 /// The store of a follower or validator.
 pub(crate) struct LocalStore {
@@ -40,6 +43,10 @@ pub(crate) struct LocalStore {
     pub(crate) has_no_validators: watch::Receiver<bool>,
     pub(crate) accepted: Arc<AcceptedRecords>,
     pub(crate) export: Option<Export>,
+    /// Says why the node stores no new records at the moment.
+    pub(crate) find_obstacle: Box<dyn Fn() -> Option<Remark> + Send + Sync>,
+    /// Since when the stream has seen the node store no new records.
+    pub(crate) hindered_since: Option<Instant>,
 }
 
 impl Source for LocalStore {
@@ -127,6 +134,13 @@ impl Source for LocalStore {
                 None => page,
             })
         })
+    }
+
+    fn obstacle(&mut self) -> Option<Remark> {
+        let obstacle = (self.find_obstacle)();
+        self.hindered_since = obstacle.as_ref().map(|_| self.hindered_since.unwrap_or_else(Instant::now));
+        let has_lasted = self.hindered_since?.elapsed() >= OBSTACLE_DELAY;
+        obstacle.filter(|obstacle| has_lasted || *obstacle == Remark::StoresNone)
     }
 
     fn wait_for_more(&mut self, _: RecordPosition) -> BoxFuture<'_, bool> {
@@ -260,6 +274,8 @@ mod tests {
             has_no_validators,
             accepted: Arc::default(),
             export: None,
+            find_obstacle: Box::new(|| None),
+            hindered_since: None,
         };
         (Node { sync: sync_tx, cluster, sealed, directory, no_validators }, source)
     }
@@ -278,6 +294,20 @@ mod tests {
 
     fn cluster(genesis: u8) -> ClusterId {
         ClusterId { id: "lab".into(), genesis: Genesis([genesis; 16]) }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_obstacle_that_lasts_is_reported() {
+        let full = Remark::NotStoring("the disk is full".into());
+        let (_node, source) = new_node();
+        let mut source = LocalStore { find_obstacle: Box::new(move || Some(full.clone())), ..source };
+        assert_eq!(source.obstacle(), None);
+        tokio::time::advance(OBSTACLE_DELAY).await;
+        assert!(matches!(source.obstacle(), Some(Remark::NotStoring(_))));
+
+        let mut source =
+            LocalStore { find_obstacle: Box::new(|| Some(Remark::StoresNone)), hindered_since: None, ..source };
+        assert_eq!(source.obstacle(), Some(Remark::StoresNone));
     }
 
     /// A new follower fetches all older records. They are not new for a client that connects meanwhile.

@@ -17,7 +17,7 @@ use axum::response::sse::Event as Line;
 use kernel::NodeId;
 use serde::Deserialize;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use utoipa::IntoParams;
@@ -40,6 +40,8 @@ mod source;
 pub const ROUTE: &str = "/v1/records/watch";
 /// Maximum number of records buffered for one client.
 const BUFFERED_RECORDS: usize = 16;
+/// How often a waiting stream asks whether its node still stores new records.
+const OBSTACLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for a client to read why its stream has failed. Aborting a response discards its unsent bytes.
 const ABORT_DELAY: Duration = Duration::from_secs(1);
 
@@ -185,7 +187,7 @@ fn open_stream<T: StreamItem>(app: &App, params: WatchParams) -> Result<Stream<T
     let closed = CancellationToken::new();
     let stream = Stream { items: ReceiverStream::new(items), _closed: closed.clone().drop_guard() };
     let read_timeout = net::progress::UNREAD_TIMEOUT;
-    let writer = StreamWriter { sender, read_timeout, author, source };
+    let writer = StreamWriter { sender, read_timeout, author, source, obstacle: None };
 
     tokio::spawn(requester.clone().scope(async move {
         // The share is held until the stream is closed, because unread records use memory.
@@ -233,6 +235,8 @@ struct StreamWriter<T> {
     read_timeout: Duration,
     author: Option<NodeId>,
     source: Box<dyn Source>,
+    /// The obstacle of which the client knows.
+    obstacle: Option<Remark>,
 }
 
 impl<T: StreamItem> StreamWriter<T> {
@@ -280,6 +284,28 @@ impl<T: StreamItem> StreamWriter<T> {
         self.send_if_some(T::remark(&Remark::Gap, false)).await
     }
 
+    /// Tells the client why no new records come, once for each cause.
+    async fn send_obstacle(&mut self) -> Result<(), EndReason> {
+        let obstacle = self.source.obstacle();
+        if let Some(new) = obstacle.as_ref().filter(|_| obstacle != self.obstacle) {
+            // Over gRPC, only an error can say it. A lost connection to the validators is no reason to end the stream.
+            self.send_if_some(T::remark(new, *new != Remark::Unconfirmed)).await?;
+        }
+        self.obstacle = obstacle;
+        Ok(())
+    }
+
+    async fn wait_for_end(&mut self) -> Result<RecordPosition, EndReason> {
+        loop {
+            self.send_obstacle().await?;
+            tokio::select! {
+                () = self.sender.closed() => return Err(EndReason::Disconnected),
+                end = self.source.wait_for_end() => return Ok(end),
+                () = sleep(OBSTACLE_INTERVAL) => {}
+            }
+        }
+    }
+
     /// Passes on the result of a read, or tells the client why it has failed.
     async fn or_fail<V>(&self, result: Result<V, Problem>) -> Result<V, EndReason> {
         let problem = match result {
@@ -306,10 +332,7 @@ impl<T: StreamItem> StreamWriter<T> {
         let end = match end {
             Some(end) => end,
             None => {
-                let end = tokio::select! {
-                    () = self.sender.closed() => return Err(EndReason::Disconnected),
-                    end = self.source.wait_for_end() => end,
-                };
+                let end = self.wait_for_end().await?;
                 if after.is_none() {
                     self.send_if_some(T::position(end)).await?;
                 }
@@ -334,7 +357,8 @@ impl<T: StreamItem> StreamWriter<T> {
 
         let start = self.locate(after).await?;
         if let Some(end) = self.source.end().filter(|end| start.is_beyond(*end)) {
-            return self.send_if_some(T::remark(&Remark::BeyondEnd(end), true)).await;
+            let remark = self.source.obstacle().unwrap_or(Remark::BeyondEnd(end));
+            return self.send_if_some(T::remark(&remark, true)).await;
         }
         self.send_records(start, None).await?;
 
@@ -383,13 +407,21 @@ impl<T: StreamItem> StreamWriter<T> {
             if !follow {
                 return Ok(());
             }
-            let more = tokio::select! {
-                () = self.sender.closed() => return Ok(()),
-                more = self.source.wait_for_more(position) => more,
-                () = sleep_until(position_due), if sent != position => true,
-            };
-            if !more {
+            if !self.wait_for_more(position, (sent != position).then_some(position_due)).await? {
                 return Ok(());
+            }
+        }
+    }
+
+    /// Waits for more records, or until a position is `due`. Returns `false` if the stream is over.
+    async fn wait_for_more(&mut self, position: RecordPosition, due: Option<Instant>) -> Result<bool, EndReason> {
+        loop {
+            self.send_obstacle().await?;
+            tokio::select! {
+                () = self.sender.closed() => return Ok(false),
+                more = self.source.wait_for_more(position) => return Ok(more),
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => return Ok(true),
+                () = sleep(OBSTACLE_INTERVAL) => {}
             }
         }
     }

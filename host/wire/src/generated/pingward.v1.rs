@@ -2594,6 +2594,9 @@ pub struct Bulletin {
     /// How long ago it has handed over the leadership, for each time in the last hour.
     #[prost(uint64, repeated, tag = "12")]
     pub handovers_ago_ms: ::prost::alloc::vec::Vec<u64>,
+    /// What it alone knows about members.
+    #[prost(message, repeated, tag = "13")]
+    pub members: ::prost::alloc::vec::Vec<bulletin::Member>,
 }
 /// Nested message and enum types in `Bulletin`.
 pub mod bulletin {
@@ -2611,6 +2614,28 @@ pub mod bulletin {
         /// Whether the author knows more about this problem than the leader.
         #[prost(bool, tag = "5")]
         pub is_first_hand: bool,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Member {
+        /// 32 bytes.
+        #[prost(bytes = "vec", tag = "1")]
+        pub node: ::prost::alloc::vec::Vec<u8>,
+        /// The `ip:port` of a second machine that connects with its key.
+        #[prost(string, optional, tag = "2")]
+        pub same_key: ::core::option::Option<::prost::alloc::string::String>,
+        /// Set while the super refuses it.
+        #[prost(message, optional, tag = "3")]
+        pub refusal: ::core::option::Option<Refusal>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Refusal {
+        #[prost(string, tag = "1")]
+        pub code: ::prost::alloc::string::String,
+        #[prost(string, tag = "2")]
+        pub reason: ::prost::alloc::string::String,
+        /// The limit of capacity, if that is the reason.
+        #[prost(string, optional, tag = "3")]
+        pub limit: ::core::option::Option<::prost::alloc::string::String>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unsealed {

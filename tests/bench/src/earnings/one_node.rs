@@ -6,8 +6,6 @@ use kernel::replay::outlook::Outlook;
 use rest::access::Caller;
 use routes::explain::{Reader, explain};
 use store::{Disk, Earner, Store};
-use supernode::early_warnings::EarlyWarnings;
-use supernode::refused_members::RefusedMembers;
 
 use super::{REPEATS, add_up_entries};
 use crate::cluster::{BenchCluster, DefaultPolicies};
@@ -37,7 +35,7 @@ pub(super) fn run(members: u32, policies: &DefaultPolicies) -> Result<()> {
     let earned = state.members.get(&node).context("the last member is unknown")?.hot.earned.0;
     let rounds = || (1..=ROUNDS).map(RoundId);
 
-    let (outlook, warnings, refused) = (Outlook::default(), EarlyWarnings::default(), RefusedMembers::default());
+    let outlook = Outlook::default();
     let [mut whole, mut page, mut entries, mut earnings, mut explanation]: [Samples; 5] = Default::default();
     for _ in 0..REPEATS {
         whole.time(|| rounds().try_for_each(|round| store.round(round).map(drop)))?;
@@ -48,7 +46,7 @@ pub(super) fn run(members: u32, policies: &DefaultPolicies) -> Result<()> {
         ensure!(sums.is_some(), "the earnings were refused as too much work");
 
         let reader = Reader { caller: Caller::default(), shows_addresses: false, shows_others: true };
-        explanation.time(|| explain(state, store, node, None, &outlook, (&warnings, &refused), reader))?;
+        explanation.time(|| explain(state, store, node, None, &outlook, Default::default(), reader))?;
     }
 
     let reads =

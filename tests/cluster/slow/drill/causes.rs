@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use super::Cause;
 use super::lab::Role::{Fourth, Leader, Other, Third, Validator, Witness};
 use super::lab::{Lab, NODES};
+use super::web::Fault;
 
 /// Selects the packets of the followers and validators.
 const FROM_NODES: &str = "iif lo";
@@ -101,7 +102,7 @@ pub const TYPO: Cause = Cause {
 pub const DEAD_HOOK: Cause = Cause {
     inject: |lab| {
         lab.web.set_hook_dead(true);
-        lab.kill_follower();
+        lab.kill_node("f-5");
     },
     records: "ok",
     machine: Some(Leader),
@@ -207,14 +208,14 @@ pub const LOST_QUORUM: Cause = Cause {
 pub const REFUSED_SUPER: Cause = Cause {
     inject: |lab| {
         list_mirrors(lab);
-        lab.web.refuse(Some(lab.ip(Other)));
+        lab.web.add_fault(Fault { client: Some(lab.ip(Other)), status: 403, ..Fault::default() });
     },
     records: "ok",
     machine: Some(Other),
     alert: ("checks_disagree", "the files that other supers get"),
     also: &[],
     clue: None,
-    cure: |lab| lab.web.refuse(None),
+    cure: |lab| lab.web.repair(None),
 };
 
 /// The group no longer knows the removed super, so only that one is asked.
@@ -262,7 +263,7 @@ fn submit_large(lab: &Lab, count: u8) {
 }
 
 /// Lists six mirrors, from which the supers sample eight files. The followers have no service, so checks only observe.
-fn list_mirrors(lab: &Lab) {
+pub fn list_mirrors(lab: &Lab) {
     let site = lab.site(Leader);
     let rows: String = (1..=6).map(|number| format!("m{number},http://10.2.0.1{number}:{}/\n", lab.web.port)).collect();
     fs::write(site.folder.join("list.csv"), format!("id,url\n{rows}")).unwrap();

@@ -52,6 +52,7 @@ pub struct Lab {
     /// In the order of the roles.
     supers: Vec<Site>,
     validators: Vec<Site>,
+    followers: Vec<Site>,
     running: BTreeMap<String, Process>,
     /// The names of the supers that cannot answer, or that see another cluster than the rest.
     pub unasked: Vec<String>,
@@ -67,8 +68,14 @@ impl Lab {
             Site { api: site.api.replace("127.0.0.1", &host), grpc: site.grpc.replace("127.0.0.1", &host), ..site }
         });
         let addresses = supers.each_ref().map(|site| site.grpc.clone());
-        let mut lab =
-            Self { web, supers: supers.into(), validators: Vec::new(), running: BTreeMap::new(), unasked: Vec::new() };
+        let mut lab = Self {
+            web,
+            supers: supers.into(),
+            validators: Vec::new(),
+            followers: Vec::new(),
+            running: BTreeMap::new(),
+            unasked: Vec::new(),
+        };
 
         for site in lab.supers.clone() {
             site.configure("super", &addresses);
@@ -93,11 +100,7 @@ impl Lab {
             lab.supers[0].add_validator(&site);
             lab.validators.push(site);
         }
-        for number in 1..=5 {
-            let site = Site::new(folder, &format!("f-{number}"));
-            site.configure("follower", &addresses);
-            lab.running.insert(site.name.clone(), site.start());
-        }
+        (1..=5).for_each(|number| lab.add_follower(&format!("f-{number}"), None));
 
         (1..=5).for_each(|number| _ = wait_until_paid(&lab.supers[0].api, &format!("f-{number}")));
         seal_record(&lab.validators[0], "before the fault");
@@ -150,8 +153,32 @@ impl Lab {
         self.unasked.push(name);
     }
 
-    pub fn kill_follower(&mut self) {
-        self.running.remove("f-5");
+    pub fn kill_node(&mut self, name: &str) {
+        self.running.remove(name);
+    }
+
+    pub fn follower(&self, name: &str) -> &Site {
+        self.followers.iter().find(|site| site.name == name).unwrap()
+    }
+
+    /// Starts a further follower. With `key_of`, it gets a copy of that follower's key.
+    pub fn add_follower(&mut self, name: &str, key_of: Option<&str>) {
+        let site = Site::new(Path::new(FOLDER), name);
+        site.configure("follower", &self.supers.iter().map(|site| site.grpc.clone()).collect::<Vec<_>>());
+        site.add_config("[records]\nraw = \"open\"\n");
+        if let Some(original) = key_of {
+            std::fs::copy(self.follower(original).folder.join("node.key"), site.folder.join("node.key")).unwrap();
+            site.edit_config(&format!("{name:?}"), &format!("{original:?}"));
+        }
+        self.running.insert(site.name.clone(), site.start());
+        self.followers.push(site);
+    }
+
+    pub fn restart_follower(&mut self, name: &str, variables: &[(&str, &str)]) {
+        self.kill_node(name);
+        let site = self.follower(name).clone();
+        self.start_site(&site, variables);
+        until("the follower's start", || try_get(&site.api, "/v1/problems"));
     }
 
     pub fn restart(&mut self, role: Role, variables: &[(&str, &str)]) {
@@ -183,7 +210,10 @@ impl Lab {
 
     /// Runs a command on a machine, and returns all that it prints, on one line.
     pub fn run_on(&self, role: Role, command: &str) -> String {
-        let site = self.site(role);
+        Self::run_at(self.site(role), command)
+    }
+
+    pub fn run_at(site: &Site, command: &str) -> String {
         let output = command_on(site).args(command.split(' ')).current_dir(&site.folder).output().unwrap();
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
             .split_whitespace()

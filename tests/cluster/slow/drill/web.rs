@@ -9,6 +9,15 @@ use serde_json::Value;
 
 pub const HOOK_PATH: &str = "/hook";
 
+/// Requests that get an error. `None` stands for any value.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Fault {
+    pub mirror: Option<IpAddr>,
+    pub client: Option<IpAddr>,
+    pub path: Option<&'static str>,
+    pub status: u16,
+}
+
 pub struct Web {
     pub port: u16,
     state: Arc<Mutex<State>>,
@@ -17,8 +26,7 @@ pub struct Web {
 #[derive(Default)]
 struct State {
     is_hook_dead: bool,
-    /// The mirrors answer this address with 403.
-    refused: Option<IpAddr>,
+    faults: Vec<Fault>,
     /// The texts of the alerts without an end, from the name of their sender on.
     open_alerts: Vec<String>,
 }
@@ -43,8 +51,13 @@ impl Web {
         self.state.lock().is_hook_dead = is_dead;
     }
 
-    pub fn refuse(&self, address: Option<IpAddr>) {
-        self.state.lock().refused = address;
+    pub fn add_fault(&self, fault: Fault) {
+        self.state.lock().faults.push(fault);
+    }
+
+    /// Ends the faults with this value of [`Fault::mirror`].
+    pub fn repair(&self, mirror: Option<IpAddr>) {
+        self.state.lock().faults.retain(|fault| fault.mirror != mirror);
     }
 
     /// `None` while the hook is dead.
@@ -75,13 +88,18 @@ fn answer(mut stream: TcpStream, state: &Mutex<State>) -> io::Result<()> {
             state.receive(&serde_json::from_slice(&body)?);
             200
         }
-        _ if state.refused == Some(stream.peer_addr()?.ip()) => 403,
-        _ => 200,
+        _ => state.status(stream.local_addr()?.ip(), stream.peer_addr()?.ip(), path),
     };
     write!(stream, "HTTP/1.1 {status} \r\nconnection: close\r\ncontent-length: {}\r\n\r\n{path}", path.len())
 }
 
 impl State {
+    fn status(&self, mirror: IpAddr, client: IpAddr, path: &str) -> u16 {
+        let mut faults = self.faults.iter().filter(|it| it.mirror.is_none_or(|it| it == mirror));
+        let fault = faults.find(|it| it.client.is_none_or(|it| it == client) && it.path.is_none_or(|it| it == path));
+        fault.map_or(200, |fault| fault.status)
+    }
+
     fn receive(&mut self, message: &Value) {
         for text in message["notifications"].as_array().unwrap().iter().filter_map(|one| one["text"].as_str()) {
             if let Some(alert) = text.strip_prefix("alert on ") {

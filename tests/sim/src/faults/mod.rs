@@ -202,7 +202,10 @@ impl World {
                 return self.begin_process_fault(fault);
             }
             FaultKind::Path => {
-                self.mark_faulty(at);
+                // The manual promises that one bad route does no harm.
+                if !self.is_shipped() {
+                    self.mark_faulty(at);
+                }
                 self.cut_path(at, id, (true, flag), true);
             }
         }
@@ -269,7 +272,9 @@ impl World {
             | FaultKind::DamagedFile => self.end_process_fault(&fault),
             FaultKind::Path => {
                 self.cut_path(at, id, (true, flag), false);
-                self.unmark_faulty(at);
+                if !self.is_shipped() {
+                    self.unmark_faulty(at);
+                }
             }
         }
         if kind.disturbs_supers() {

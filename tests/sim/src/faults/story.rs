@@ -1,8 +1,8 @@
 //! What happens in a run of [`Scenario::Shipped`](crate::Scenario::Shipped).
 //!
 //! A story consists of chapters. The seed draws their order, their times and the nodes that they hit. The nodes of a
-//! chapter have recovered before the next one begins. Apart from the mistaken policy, no chapter gives a reason to
-//! exclude more than five nodes at a time, so the operator must never be asked for an approval.
+//! chapter have recovered before the next one begins. Apart from the mistaken policy and the spreading failure, no
+//! chapter gives a reason to exclude more than five nodes at a time, so the operator must never be asked for an approval.
 //!
 //! Times are written in rounds of the default length.
 
@@ -54,9 +54,8 @@ impl Story {
 
         let has_mistake = seed.is_multiple_of(2);
         let mut chapters = vec![Writer::add_lone_failures, Writer::add_shared_failures, Writer::add_round_lengths];
-        if has_mistake {
-            chapters.push(Writer::add_mistaken_policy);
-        }
+        chapters.push(Writer::add_planned_work);
+        chapters.push(if has_mistake { Writer::add_mistaken_policy } else { Writer::add_spreading_failure });
         while !chapters.is_empty() {
             chapters.swap_remove(writer.random.index(chapters.len()))(&mut writer);
         }
@@ -102,7 +101,33 @@ impl Writer<'_> {
         for (round, member) in [(100, followers[5]), (110, mirrors[1]), (120, mirrors[2])] {
             self.switch_off(round, member, 3);
         }
+        self.break_service(130, mirrors[3], ServiceFault::IsStale, 3);
+        let (super_id, flag) = (self.random.below(SUPERS.into()) as Id, self.random.coin());
+        self.add(135, Fault { super_id, flag, ..fault(FaultKind::Path, followers[6], 20) });
         self.end_chapter(165);
+    }
+
+    /// Half of the nodes restart three times in a window of maintenance.
+    fn add_planned_work(&mut self) {
+        let (followers, mirrors) = (self.shuffled(0..FOLLOWERS), self.good_mirrors());
+        let planned: Vec<usize> = followers[..8].iter().chain(&mirrors[..4]).copied().collect();
+        let members = planned.iter().fold(0, |bits, at| bits | 1 << at);
+
+        // The pool first forgets the failures of earlier chapters.
+        self.decide(45, Decision::OpenWindow { members, length_us: 36 * ROUND_US });
+        for round in [50, 58, 66] {
+            planned.iter().for_each(|member| self.switch_off(round, *member, 3));
+        }
+        self.end_chapter(90);
+    }
+
+    /// More services fail, one by one, than the guardrails let a policy exclude. Then all are repaired.
+    fn add_spreading_failure(&mut self) {
+        self.decide(0, Decision::AwaitRecovery(60 * ROUND_US));
+        for (round, follower) in (0..).step_by(4).zip(self.shuffled(0..FOLLOWERS)).take(8) {
+            self.break_service(round, follower, ServiceFault::RepliesWrongly, 50 - round);
+        }
+        self.end_chapter(130);
     }
 
     /// A data centre with half of the nodes fails, and then the origin. Later the origin deletes files, and the

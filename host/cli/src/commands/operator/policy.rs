@@ -14,7 +14,7 @@ pub mod switches;
 use api::kinds::PolicyState;
 use api::problem::Code;
 use api::request::Reason;
-use api::view::{EffectiveFrom, PoliciesView, PolicyView, SlotView};
+use api::view::{EffectiveFrom, HeldMember, MemberSummary, PoliciesView, PolicyView, SlotView};
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
@@ -27,6 +27,7 @@ use http::Method;
 use kernel::RoundId;
 use kernel::policies::decide::Slot;
 use serde::de::IgnoredAny;
+use serde_json::json;
 
 use self::activate::{Activate, confirm_swap, handover_text};
 use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
@@ -207,7 +208,8 @@ fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
 ///
 /// In the reward slot, it ends the alert `pay_stopped` until the next pay.
 #[derive(Debug, Args)]
-#[command(after_help = "Example:
+#[command(after_help = "Examples:
+  pingward policy accept ban --dry-run
   pingward policy accept ban --reason \"they are really gone\"")]
 pub struct AcceptPolicy {
     /// The policy's slot
@@ -216,27 +218,55 @@ pub struct AcceptPolicy {
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
+    /// Only list the nodes whose suspension or ban is paused
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 impl AcceptPolicy {
     pub async fn run(self) -> Result<(), Failure> {
-        let body = Reason { reason: self.reason };
-        let route = format!("/v1/policies/{}/accept", self.slot);
-        let api = self.connection.operator_api()?;
-
+        let api = if self.dry_run { self.connection.api()? } else { self.connection.operator_api()? };
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let was_held = policies.slots.get(self.slot).held;
-        let message = |_: &IgnoredAny| match self.slot {
+
+        let MemberSummary { mut held, held_total, .. } = api.read("/v1/followers/summary").await?;
+        held.retain(|_| was_held);
+        // A super before 0.15.0 sends no number.
+        let total = if was_held { held_total.max(held.len()) } else { 0 };
+        if self.dry_run {
+            return self
+                .connection
+                .output
+                .print(&json!({ "held": held, "held_total": total }), |_| held_text(&held, total));
+        }
+
+        let message = match self.slot {
             Slot::Reward => "accepted: until the next pay, no alert says that the pay has stopped".into(),
-            slot if was_held => format!("accepted: the {slot} policy's decisions apply from the next settlement"),
+            slot if was_held => {
+                let names =
+                    if total > 0 { format!(", for {}", HeldMember::names(&held, total)) } else { String::new() };
+                format!("accepted: the {slot} policy's decisions apply from the next settlement{names}")
+            }
             _ => "no suspension or ban was paused, so none is applied; unless this repeats a recent `policy accept`, \
                   earlier ones no longer use the guardrails' limit"
-                .into(),
+                .to_owned(),
         };
-        self.connection.send_change(&api, (Method::POST, &route), &body, message).await
+        let route = format!("/v1/policies/{}/accept", self.slot);
+        let body = Reason { reason: self.reason };
+        self.connection.send_change(&api, (Method::POST, &route), &body, |_: &IgnoredAny| message.clone()).await
     }
+}
+
+fn held_text(held: &[HeldMember], total: usize) -> String {
+    let mut columns = Columns::new(&["name", "key", "strikes"]);
+    for member in held {
+        columns.row([field(&member.name), short(&member.node), field(&member.strikes)]);
+    }
+
+    let more = if total > held.len() { format!("and {} more\n", total - held.len()) } else { String::new() };
+    format!("{}{more}nothing was changed\n", columns.whole_text("no suspension or ban is paused"))
 }
 
 /// Undo the last change of a slot's policy

@@ -61,13 +61,16 @@ fn cause_text(node: &NodeView) -> String {
         return if node.connected { NONE.into() } else { "is not connected".into() };
     };
 
-    match &node.state.state_cause {
-        Some(cause) if node.banned && node.state.state == Some(NodeState::Down) => format!("{cause}; is banned"),
-        Some(cause) => cause.clone(),
-        None if standing == Standing::Probation.name() => "is on probation".into(),
-        None if standing == Standing::Warned.name() => "is warned".into(),
-        None => NONE.into(),
-    }
+    let cause = match &node.state.state_cause {
+        Some(cause) if node.banned && node.state.state == Some(NodeState::Down) => Some(format!("{cause}; is banned")),
+        Some(cause) => Some(cause.clone()),
+        None if standing == Standing::Probation.name() => Some("is on probation".into()),
+        None if standing == Standing::Warned.name() => Some("is warned".into()),
+        None => None,
+    };
+    let warnings = node.warnings.iter().filter(|warning| warning.adds_to_cause()).map(|warning| field(&warning.text));
+    let all: Vec<String> = cause.into_iter().chain(warnings).collect();
+    if all.is_empty() { NONE.into() } else { all.join("; ") }
 }
 
 /// The table of nodes. It has the most useful figure of the forecast, and the one that it is sorted by.
@@ -160,8 +163,8 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("standing", standing_text(node)),
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
-        ("warning", field(&detail.warning)),
     ]);
+    rows.extend(warning_rows(detail));
     if let Some(ban) = &detail.ban {
         let end = if ban.over {
             let event = if node.list.is_some() { "passes a check" } else { "connects" };
@@ -238,11 +241,19 @@ fn rare_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
     if let Some(retirement) = &detail.retirement {
         rows.extend([("retired", time(retirement.time_ms)), ("retired because", field(&retirement.reason))]);
     }
-    if let Some(address) = &detail.same_key {
-        rows.push(("same key", format!("another machine connects with this key, from {address}")));
-    }
 
     rows
+}
+
+fn warning_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
+    if !detail.node.warnings.is_empty() {
+        return detail.node.warnings.iter().map(|warning| ("warning", field(&warning.text))).collect();
+    }
+
+    // A super before 0.15.0 sends no list.
+    let same_key =
+        detail.same_key.iter().map(|from| ("same key", format!("another machine connects with this key, from {from}")));
+    [("warning", field(&detail.warning))].into_iter().chain(same_key).collect()
 }
 
 #[cfg(test)]

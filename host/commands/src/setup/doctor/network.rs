@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::directory::Directory;
 use api::problem::Code;
-use api::view::{Alert, HistoryReach, OwnStatus, PoliciesView, ServiceView, Status};
+use api::view::{Alert, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -244,7 +244,17 @@ fn assess_member(own: &OwnStatus) -> Option<Finding> {
     match (standing.filter(|standing| !standing.is_paid()), &own.reason) {
         (Some(standing), Some(reason)) => Some(Finding::problem("member", format!("it is {standing}: {reason}"), HINT)),
         (Some(standing), None) => Some(Finding::problem("member", format!("it is {standing}"), HINT)),
-        (None, _) => own.warning.as_ref().map(|warning| Finding::warning("member", warning, HINT)),
+        (None, _) => {
+            let lacks_traffic = own.state.state == Some(NodeState::NoTraffic);
+            let cause = own
+                .state
+                .state_cause
+                .as_ref()
+                .filter(|_| lacks_traffic)
+                .map(|cause| format!("it gets no traffic: it {cause}"));
+            let all: Vec<String> = cause.into_iter().chain(own.warning.clone()).collect();
+            (!all.is_empty()).then(|| Finding::warning("member", all.join("; "), HINT))
+        }
     }
 }
 

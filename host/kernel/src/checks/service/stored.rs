@@ -181,7 +181,8 @@ impl State {
         let place = endpoint.place();
         let has_it = |member: &Member| {
             let Some(own) = member.profile.approved_endpoint() else { return false };
-            conflicts(own) && !member.is_dropped() || member.is_claimed() && own.place() == place
+            let holds_place = member.is_claimed() && !(member.is_dropped() && self.has(Feature::ReleasedUrls));
+            conflicts(own) && !member.is_dropped() || holds_place && own.place() == place
         };
 
         let holder = self.rivals_for(endpoint).into_iter().find(|(other, member)| *other != node && has_it(member));

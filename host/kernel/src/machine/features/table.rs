@@ -392,6 +392,10 @@ features! {
     // Release 0.15.0
     /// An ended set of validators counts only for its [`tenure`](crate::records::tenure), and an admin can withdraw it.
     Tenures = 14,
+    /// A failed check in a window of maintenance is no evidence of a common cause, and the pool does not remember it.
+    PlannedWork = 14,
+    /// A member that is dropped from its list holds no URL, even if it has an owner.
+    ReleasedUrls = 14,
 }
 
 #[cfg(test)]

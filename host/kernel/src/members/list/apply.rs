@@ -132,13 +132,13 @@ impl State {
             return Err(Rejection::Malformed { what: "the rows of the list".into() });
         }
 
-        let neighbours = Neighbours::of(self, list)?;
         let is_on_list = |node: &&NodeId| {
             let entry = self.members.get(node).and_then(Member::list_entry);
             entry.is_some_and(|entry| entry.list == *list && !entry.is_dropped)
         };
-        let dropped: BTreeSet<&NodeId> = dropped.iter().filter(is_on_list).collect();
-        let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, *node, None)).collect();
+        let dropped: BTreeSet<NodeId> = dropped.iter().filter(is_on_list).copied().collect();
+        let neighbours = Neighbours::of(self, list, &dropped)?;
+        let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, node, None)).collect();
 
         let effects = rows.iter().filter_map(|row| {
             neighbours.effect_of(key_of(list, &row.id), row).ok().map(|(effect, node)| (effect, node, Some(row)))

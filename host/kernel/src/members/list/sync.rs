@@ -125,7 +125,8 @@ pub(super) struct Neighbours<'a> {
 }
 
 impl<'a> Neighbours<'a> {
-    pub(super) fn of(state: &'a State, list: &str) -> Result<Self, Rejection> {
+    /// `dropped` are the members that the same sync drops.
+    pub(super) fn of(state: &'a State, list: &str, dropped: &BTreeSet<NodeId>) -> Result<Self, Rejection> {
         if !is_name(list) {
             return Err(Rejection::Malformed { what: format!("the list's name: {}", crate::ParseIdError::Name) });
         }
@@ -133,7 +134,8 @@ impl<'a> Neighbours<'a> {
         let mut all = Self { state, taken: BTreeSet::new(), claimed: BTreeMap::new() };
         for (node, member) in state.members.iter() {
             let Some(endpoint) = member.profile.approved_endpoint() else { continue };
-            if member.is_claimed() {
+            let is_released = state.has(Feature::ReleasedUrls) && (member.is_dropped() || dropped.contains(node));
+            if member.is_claimed() && !is_released {
                 all.claimed.insert(endpoint.place(), *node);
             }
             if member.list_entry().is_none_or(|entry| entry.list != list && !entry.is_dropped) {
@@ -141,6 +143,12 @@ impl<'a> Neighbours<'a> {
             }
         }
         Ok(all)
+    }
+
+    /// The places of the rows that the cluster refuses.
+    fn refused_places(&self, list: &str, rows: &[(usize, ListRow)]) -> BTreeSet<String> {
+        let refused = rows.iter().filter(|(_, row)| self.effect_of(key_of(list, &row.id), row).is_err());
+        refused.map(|(_, row)| row.endpoint.place()).collect()
     }
 
     /// `node` is the [key](key_of) of the row.
@@ -224,26 +232,32 @@ impl State {
             row.endpoint = row.endpoint.clone().at_level(self.meta.level);
         }
 
-        let neighbours = Neighbours::of(self, list)?;
         let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
         let own: BTreeMap<&str, _> =
             entries.filter(|(entry, _)| entry.list == list).map(|(entry, it)| (entry.id.as_str(), it)).collect();
         let members_before = own.values().filter(|(_, member)| !member.is_dropped()).count();
 
-        let mut changes = Vec::new();
-        let mut skipped = prepared.skipped;
-        let mut unchanged = 0;
         let mut ids: BTreeSet<&str> = prepared.rows.iter().map(|(_, row)| row.id.as_str()).collect();
-        for (id, (_, member)) in &own {
-            let has_kept_place =
-                || member.profile.approved_endpoint().is_some_and(|it| prepared.kept.contains(&it.place()));
-            if !ids.contains(id) && (prepared.kept.contains(*id) || has_kept_place()) {
+        let mut missing: Vec<_> =
+            own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped()).collect();
+
+        // A row that is skipped must not drop the member that has its id or its URL.
+        let all_missing = missing.iter().map(|(_, (node, _))| *node).collect();
+        let mut kept = Neighbours::of(self, list, &all_missing)?.refused_places(list, &prepared.rows);
+        kept.append(&mut prepared.kept);
+        for (id, (_, member)) in &missing {
+            if kept.contains(**id) || member.profile.approved_endpoint().is_some_and(|it| kept.contains(&it.place())) {
                 ids.insert(id);
             }
         }
+        missing.retain(|(id, _)| !ids.contains(*id));
 
-        let missing = own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped());
-        changes.extend(missing.filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?))));
+        let neighbours = Neighbours::of(self, list, &missing.iter().map(|(_, (node, _))| *node).collect())?;
+        let dropped =
+            missing.iter().filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?)));
+        let mut changes: Vec<_> = dropped.collect();
+        let mut skipped = prepared.skipped;
+        let mut unchanged = 0;
 
         let mut accepted = Vec::new();
         for (at, row) in &prepared.rows {

@@ -212,6 +212,36 @@ fn only_a_claimed_member_earns_and_takes_a_share_of_a_budget() {
 }
 
 #[test]
+fn a_mirror_whose_owner_key_is_lost_starts_again_under_a_new_id() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+    world.check_listed(3, "");
+    let earned = world.listed("a").hot.earned;
+
+    let plan = world.sync(&["new http://a.org", "b http://b.org"]);
+    assert_eq!([RowEffect::Dropped, RowEffect::Added].map(|effect| plan.count(effect)), [1, 1]);
+    world.operate("", Operation::VerifyOwner { node: key("new"), owner: id(9) }).reply.unwrap();
+    world.check_listed(3, "");
+    assert!(world.state.is_in_pool(world.listed("new")) && world.listed("new").hot.earned > Points::ZERO);
+    assert_eq!((world.listed("a").owner_key(), world.listed("a").hot.earned), (Some(id(OWNER)), earned));
+}
+
+#[test]
+fn a_refused_row_never_drops_the_node_that_has_its_url() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+
+    // The row would move a node with an owner, to the URL of one that is missing.
+    let plan = world.sync(&["a http://b.org"]);
+    assert_eq!((plan.changes, plan.skipped), (vec![], vec![(0, Skip::MovesClaimed)]));
+
+    // An earlier level refuses the new id.
+    world.change_meta(|meta| meta.level = crate::FeatureLevel(13));
+    let plan = world.sync(&["new http://a.org", "b http://b.org"]);
+    assert_eq!((plan.changes, plan.skipped), (vec![], vec![(0, Skip::ClaimedElsewhere)]));
+}
+
+#[test]
 fn no_operator_redirects_the_pay_of_a_claimed_member() {
     let mut world = World::with_list("enforce", "ab");
     world.claim_listed("a");
@@ -231,7 +261,7 @@ fn no_operator_redirects_the_pay_of_a_claimed_member() {
     );
 
     let renamed = world.sync(&["other https://a.org", "b http://b.org"]);
-    assert_eq!(renamed.skipped, [(0, Skip::ClaimedElsewhere)]);
+    assert_eq!((renamed.skipped.len(), world.listed("other").owner_key()), (0, None));
     world.check_listed(9, "");
     assert!(world.operate("", Operation::RemoveMember(node)).reply.is_err());
 

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use crate::base::format::format_utc;
 use crate::base::limits::{MAINTENANCE_AHEAD_MS, MAINTENANCE_PERIOD_MS, MAINTENANCE_WINDOWS};
 use crate::members::Member;
-use crate::{Meta, NodeId, Settings, State};
+use crate::{Feature, Meta, NodeId, Settings, State};
 
 /// A period of maintenance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -171,6 +171,11 @@ impl State {
     /// fault of the supers.
     pub fn expects_maintenance(&self, member: &Member, rounds: u64) -> bool {
         self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
+    }
+
+    /// Whether a failed check of the member in the next round is planned work.
+    pub(crate) fn expects_failure(&self, member: &Member) -> bool {
+        self.has(Feature::PlannedWork) && self.expects_maintenance(member, 1)
     }
 }
 

@@ -4,6 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::problem::Problem;
+use api::view::NodeState;
 use kernel::members::HelloRejection;
 use kernel::policies::decide::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};
@@ -25,6 +27,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::role::FollowerView;
+use crate::role::messages::explain_rejection;
 
 /// Wait between two attempts to open the stored records.
 const OPEN_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -59,8 +62,10 @@ pub(super) fn start_records(
     let refreshing =
         directory_cache.clone().run(supers, config.bootstrap.clone(), REFRESH_INTERVAL, is_needed, draining.clone());
     tasks.spawn("the directory", infallible(refreshing));
-    let waiting = need_directory_if_banned(follower_view.clone(), is_needed_tx.clone());
-    tasks.spawn_connection("waiting for a ban", run_until(draining.clone(), waiting));
+
+    let (exclusion_tx, exclusion) = watch::channel(None);
+    let following = follow_exclusion(follower_view.clone(), exclusion_tx, is_needed_tx.clone());
+    tasks.spawn_connection("following a ban", run_until(draining.clone(), following));
 
     let (no_validators_tx, has_no_validators) = watch::channel(false);
     let following =
@@ -82,6 +87,7 @@ pub(super) fn start_records(
         accepts_raw: config.records.raw_open,
         directory: directory_cache.directory(),
         has_no_validators,
+        exclusion,
         keys: Arc::new(RecordKeys::in_folder(folder.map(Path::to_path_buf))),
         accepted: Arc::default(),
     };
@@ -137,12 +143,33 @@ pub(super) fn start_records(
     part
 }
 
-async fn need_directory_if_banned(mut view: watch::Receiver<FollowerView>, is_needed: watch::Sender<bool>) {
-    let banned = view
-        .wait_for(|view| view.refused.as_ref().is_some_and(|it| matches!(it.refusal, HelloRejection::Banned { .. })));
-    if banned.await.is_ok() {
-        is_needed.send_replace(true);
+/// Publishes why the supers refuse this node, if a decision about it is the reason. Ends with the view.
+async fn follow_exclusion(
+    mut view: watch::Receiver<FollowerView>,
+    exclusion: watch::Sender<Option<Problem>>,
+    needs_directory: watch::Sender<bool>,
+) {
+    loop {
+        let refusal = view.borrow_and_update().refused.as_ref().map(|refused| refused.refusal.clone());
+        if matches!(refusal, Some(HelloRejection::Banned { .. })) {
+            needs_directory.send_replace(true);
+        }
+        exclusion.send_replace(refusal.as_ref().and_then(exclusion_problem));
+
+        if view.changed().await.is_err() {
+            return;
+        }
     }
+}
+
+fn exclusion_problem(refusal: &HelloRejection) -> Option<Problem> {
+    let state = NodeState::of_refusal(refusal)?;
+    let problem = Problem::from(refusal);
+    let detail = format!(
+        "this follower is {state}, so the supers accept no records from it ({})",
+        explain_rejection(refusal).what
+    );
+    Some(Problem { detail, ..problem }.hint("submit the record at another follower, or at a validator"))
 }
 
 /// Copies and prunes records. Returns the folder once a write has failed on its full disk, or `None` if the node drains.

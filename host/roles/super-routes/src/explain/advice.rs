@@ -4,7 +4,7 @@
 
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use api::view::{Cause, CauseKind, LastRound};
+use api::view::{Cause, CauseKind, LastRound, NodeWarning};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::round::facts::{Condition, Observation};
@@ -18,6 +18,9 @@ const NAMED_BANS: usize = 5;
 
 const OUT_OF_TURN: &str = "The node sends pings or pongs that no super has asked for. Change its program, so that it \
     answers each ping once, with that ping's round, term and nonce. As a keep-alive, it can send an empty frame.";
+
+const UNCHECKED_DURING_BAN: &str = "Repair the node's service, unless you have. No round checks a banned follower, so this \
+    explanation cannot show the repair. It is done once the following command shows a passed check.";
 
 /// `command` is what follows the name of the program.
 pub(super) fn step(cause: &'static str, text: impl Into<String>, command: Option<String>) -> Advice {
@@ -72,7 +75,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
 
         let is_in_maintenance = background.latest.condition == Condition::Maintenance;
         let repair_service = repair(CauseKind::FailedCheck, background);
-        if checks::has_failed(explanation)
+        if has_failure(explanation)
             && !is_in_maintenance
             && all.iter().all(|advice| advice.cause != repair_service.cause)
         {
@@ -96,6 +99,11 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
     }
 
     all
+}
+
+/// Whether a failed check, at any super, keeps the member from pay or traffic.
+pub(super) fn has_failure(explanation: &Explanation) -> bool {
+    checks::has_failed(explanation) || explanation.now.warnings.iter().any(|it| it.cause == NodeWarning::LAST_FAILURE)
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
@@ -171,7 +179,12 @@ pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice
 fn repair(fault: CauseKind, background: &Background) -> Advice {
     let Background { latest: facts, is_catching_up, shares_silence, .. } = *background;
     let last = LastRound { facts, is_listed: false, is_catching_up, shares_silence };
-    step(fault.name(), Cause::new(fault, None).fitted_to(last).cure, in_folder("doctor"))
+    let cure = if fault == CauseKind::FailedCheck && background.standing == Standing::Banned {
+        UNCHECKED_DURING_BAN.into()
+    } else {
+        Cause::new(fault, None).fitted_to(last).cure
+    };
+    step(fault.name(), cure, in_folder("doctor"))
 }
 
 /// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.
@@ -229,23 +242,25 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
 
 /// The other rounds that have evidence.
 fn history(explanation: &Explanation) -> Vec<Advice> {
-    let see = |cause, text: String, round: u64| {
-        let command = format!("explain {} --round {round}", label(None, &explanation.node));
-        Advice { round: Some(round), ..step(cause, text, asking(&command, explanation)) }
-    };
-
     let mut all = Vec::new();
-    let incident = explanation.last_incident.as_ref().map(|incident| incident.round);
-    let is_named = |round: &u64| *round == explanation.round || explanation.ban_rounds.contains(round);
-    if let Some(round) = incident.filter(|round| !is_named(round)) {
-        all.push(see("incident", format!("Round {round} shows why it last lost its good standing."), round));
+    if let Some(round) = explanation.last_incident.as_ref().map(|incident| incident.round)
+        && round != explanation.round
+        && !explanation.ban_rounds.contains(&round)
+    {
+        let text = format!("Round {round} shows why it last lost its good standing.");
+        all.push(see_round("incident", text, round, explanation));
     }
 
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
     if let Some(latest) = bans.clone().next() {
         let rounds = enumerate(bans.take(NAMED_BANS).map(|round| format!("round {round}")));
-        all.push(see("earlier_ban", format!("The node was banned in {rounds}."), *latest));
+        all.push(see_round("earlier_ban", format!("The node was banned in {rounds}."), *latest, explanation));
     }
 
     all
+}
+
+fn see_round(cause: &'static str, text: String, round: u64, explanation: &Explanation) -> Advice {
+    let command = format!("explain {} --round {round}", label(None, &explanation.node));
+    Advice { round: Some(round), ..step(cause, text, asking(&command, explanation)) }
 }

@@ -2,7 +2,6 @@
 
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
-use kernel::Standing;
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
 use kernel::settlement::grounds::PingResult;
 
@@ -40,8 +39,8 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
 
 /// Whether policies got no presence for a member that answered, and no excuse says why. From feature level 7 on, one does.
 fn is_spared_by_earlier_rules(explanation: &Explanation, background: &Background) -> bool {
-    let is_spared = |seen: &SeenView| seen.presence.is_none() && has_answered(seen, background);
-    explanation.excuse.is_none() && explanation.seen.as_ref().is_some_and(is_spared)
+    let Some(seen) = &explanation.seen else { return false };
+    explanation.excuse.is_none() && seen.presence.is_none() && has_answered(seen, background)
 }
 
 /// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
@@ -62,23 +61,25 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
     }));
     text.extend(endpoint);
 
-    let is_news = |checks: &&MemberChecks| match outcome_of(&checks.outcome) {
-        Passed => checks.round != explanation.round,
-        Failed => {
-            explanation.cause.is_none() || background.standing == Standing::Good && checks.round != explanation.round
-        }
-        // The first line has the reason of enforced checks.
-        Unknown => !checks.is_enforced(now.list.is_some()) || checks.supers.len() > 1,
-    };
-
     if let Some(checks) = now.checks.as_ref().filter(|checks| checks.spot_ms.is_some()) {
         text.extend(checks.supers.iter().map(|check| format!("Outside of the rounds, {}", sentence(check))));
         text.push("Such a spot check changes neither pay nor strikes.".into());
-    } else if let Some(checks) = now.checks.as_ref().filter(is_news) {
+    } else if let Some(checks) = now.checks.as_ref().filter(|checks| is_news(checks, explanation)) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
 
     text
+}
+
+/// Whether no other sentence has the results of the member's latest checks.
+fn is_news(checks: &MemberChecks, explanation: &Explanation) -> bool {
+    match outcome_of(&checks.outcome) {
+        Passed => checks.round != explanation.round,
+        // Outside the pool, the failure is among the warnings.
+        Failed => explanation.now.in_pool == Some(true),
+        // The first line has the reason of enforced checks.
+        Unknown => !checks.is_enforced(explanation.now.list.is_some()) || checks.supers.len() > 1,
+    }
 }
 
 fn place_in_pool(now: &Situation) -> &'static str {

@@ -19,9 +19,8 @@ const SEARCHED: usize = 200;
 pub(super) fn read(store: &Store, node: NodeId) -> Result<Vec<AccountLine>, StoreError> {
     let lines = store.lines(node, None, None, SEARCHED)?.items.into_iter().rev();
     // An owner's key also has the claims for its other nodes.
-    let is_own = |item: &AccountLine| item.line.from == Account::Earned(node);
-    let is_wanted = |item: &AccountLine| matches!(item.line.kind, LineKind::Claim | LineKind::Penalty);
-    Ok(lines.filter(is_own).filter(is_wanted).take(SHOWN).collect())
+    let own = lines.filter(|item| item.line.from == Account::Earned(node));
+    Ok(own.filter(|item| matches!(item.line.kind, LineKind::Claim | LineKind::Penalty)).take(SHOWN).collect())
 }
 
 pub(super) fn view(lines: &[AccountLine], (node, member): (NodeId, &Member), state: &State) -> Claims {
@@ -34,21 +33,25 @@ pub(super) fn view(lines: &[AccountLine], (node, member): (NodeId, &Member), sta
 
 pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
     let Claims { claimed, penalties, latest } = &explanation.claims;
-    let points = |points: &i64| pluralize(points, "point", "points");
 
     let mut sums = Vec::new();
     if *claimed > 0 {
-        sums.push(format!("Claims have taken {} of its balance so far.", points(claimed)));
+        sums.push(format!("Claims have taken {} of its balance so far.", points(*claimed)));
     }
     if *penalties > 0 {
-        sums.push(format!("It has lost {} to penalties.", points(penalties)));
+        sums.push(format!("It has lost {} to penalties.", points(*penalties)));
     }
 
-    let sentence = |entry: &EntryView| {
-        let amount = points(&entry.points);
-        let reason = because(entry.reason.as_ref());
-        let what = if entry.kind == LineKind::Claim.name() { "a claim took" } else { "a penalty cost" };
-        Sentence::from("At ").time(entry.time_ms).text(format!(", {what} {amount}{reason}"))
-    };
-    sums.into_iter().map(Sentence::from).chain(latest.iter().map(sentence)).collect()
+    sums.into_iter().map(Sentence::from).chain(latest.iter().map(entry_sentence)).collect()
+}
+
+fn entry_sentence(entry: &EntryView) -> Sentence {
+    let amount = points(entry.points);
+    let reason = because(entry.reason.as_ref());
+    let what = if entry.kind == LineKind::Claim.name() { "a claim took" } else { "a penalty cost" };
+    Sentence::from("At ").time(entry.time_ms).text(format!(", {what} {amount}{reason}"))
+}
+
+fn points(count: i64) -> String {
+    pluralize(&count, "point", "points")
 }

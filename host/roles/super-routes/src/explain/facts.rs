@@ -75,13 +75,16 @@ pub(super) fn excuse_reason(round: u64, excuse: &RoundExcuse) -> Sentence {
 
 /// Why earlier failed checks gave no strike. The excuse of the explained round has its own sentence.
 pub(super) fn earlier_excuses(background: &Background) -> Vec<Sentence> {
-    let is_named = |kind: &ExcuseKind| background.in_round.is_some_and(|facts| facts.has_excuse(*kind));
-    let sentence = |kind: ExcuseKind| {
+    let mut text = Vec::new();
+    for kind in ExcuseKind::ALL.into_iter().filter(|kind| kind.is_for_checks()) {
         let count = background.recent_excuses.iter().filter(|other| **other == kind).count();
-        let were = if count == 1 { "was" } else { "were" };
-        (count > 0).then(|| format!("{count} of them {were} excused ({kind}), because {}.", kind.reason()).into())
-    };
-    ExcuseKind::ALL.into_iter().filter(|kind| kind.is_for_checks() && !is_named(kind)).filter_map(sentence).collect()
+        let is_named = background.in_round.is_some_and(|facts| facts.has_excuse(kind));
+        if count > 0 && !is_named {
+            let were = if count == 1 { "was" } else { "were" };
+            text.push(format!("{count} of them {were} excused ({kind}), because {}.", kind.reason()).into());
+        }
+    }
+    text
 }
 
 fn excuse_end(excuse: &RoundExcuse) -> Sentence {

@@ -127,8 +127,12 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
         );
         all.push(step("unclaimed", text, Some("key new owner.key".into())));
 
-        let text = "Then ask the operator to verify that file with this command. The node needs no follower.";
-        all.push(step("verify", text, Some(format!("nodes verify {} --api URL", label(None, &explanation.node)))));
+        let text = "Then send the public key to the operator, who verifies that file. The node needs no follower.";
+        all.push(step(
+            "verify",
+            text,
+            Some(format!("nodes verify {} --owner PUBLIC_KEY", label(None, &explanation.node))),
+        ));
     }
 
     all

@@ -16,6 +16,7 @@ use utoipa::IntoParams;
 use crate::App;
 use crate::explain::{ExplainError, Reader};
 use crate::nodes::explain_status;
+use crate::nodes::observations::Observations;
 use crate::path::PathParam;
 use crate::response::ReadResponse;
 use crate::rounds::unknown_round;
@@ -54,8 +55,7 @@ pub async fn explain(
     let group = part.group.clone();
     let store = Arc::clone(&part.store);
     let policies = part.policies.clone();
-    let warnings = Arc::clone(&part.warnings.borrow());
-    let refused = part.alerts.refused_members().clone();
+    let observations = Observations::read(&app, caller)?;
     let round = query.round.map(RoundId);
     let reader = Reader {
         caller,
@@ -63,19 +63,24 @@ pub async fn explain(
         shows_others: caller.only_about(&app).is_none(),
     };
 
-    let work = move || {
+    let work = app.capacity.explanations.run(app.capacity_timeout(), move || {
         let (applied, node) = group.read(|state| (state.meta.applied, state.latest_key(&node)));
         let outlook = outlook_of(&group, &policies, OUTLOOK_MS, &node).unwrap_or_default();
-        match crate::explain::explain(&group, &store, node, round, &outlook, (&warnings, &refused), reader) {
+        let observation = group.read(|state| observations.with_service(&node, state));
+
+        match crate::explain::explain(&group, &store, node, round, &outlook, observation, reader) {
             Ok(body) => Ok(ReadResponse { freshness, applied, body }),
-            Err(ExplainError::NoMember) => Err(group.read(|state| explain_status(&node, state)).unwrap_or_else(|| {
-                Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
-                    .hint("only followers are judged; `pingward nodes` lists them")
-            })),
+            Err(ExplainError::NoMember) => Err(group.read(|state| no_follower(&node, state))),
             Err(ExplainError::UnknownRound { round, settled }) => Err(unknown_round(round, settled)),
             Err(ExplainError::Store(error)) => Err(store_failed(error)),
         }
-    };
+    });
+    work.await?
+}
 
-    app.capacity.explanations.run(app.capacity_timeout(), work).await?
+fn no_follower(node: &NodeId, state: &kernel::State) -> Problem {
+    explain_status(node, state).unwrap_or_else(|| {
+        Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
+            .hint("only followers are judged; `pingward nodes` lists them")
+    })
 }

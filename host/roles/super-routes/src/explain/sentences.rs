@@ -44,27 +44,33 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
         uptime.insert(1, TWO_UPTIMES.into());
     }
 
-    let summary = [
-        ("now", "Now".into(), None, situation::now(explanation, background)),
-        ("outages", "Outages".into(), None, outages::sentences(explanation)),
-        ("uptime", "Uptime".into(), None, uptime),
-        ("claims", "Claims and penalties".into(), None, claims::sentences(explanation)),
+    let all = [
+        section("now", "Now", situation::now(explanation, background)),
+        section("outages", "Outages", outages::sentences(explanation)),
+        section("uptime", "Uptime", uptime),
+        section("claims", "Claims and penalties", claims::sentences(explanation)),
+        Section {
+            time_ms,
+            ..evidence("seen", &format!("What was seen in round {round}"), seen(explanation, background))
+        },
+        evidence(
+            "checks",
+            &format!("Checks of the service in round {round}"),
+            checks::in_round(explanation, background),
+        ),
+        evidence("decided", "What was decided", decided(explanation, background)),
+        evidence("keys", "Keys", situation::keys(&explanation.now)),
     ];
-    let details = [
-        ("seen", format!("What was seen in round {round}"), time_ms, seen(explanation, background)),
-        ("checks", format!("Checks of the service in round {round}"), None, checks::in_round(explanation, background)),
-        ("decided", "What was decided".into(), None, decided(explanation, background)),
-        ("keys", "Keys".into(), None, situation::keys(&explanation.now)),
-    ];
+    all.into_iter().filter(|section| !section.sentences.is_empty()).collect()
+}
 
-    let section = |(kind, title, time_ms, sentences): (&'static str, String, Option<u64>, Vec<Sentence>),
-                   evidence: bool| {
-        let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
-        Section { kind: kind.into(), title, time_ms, sentences, evidence }
-    };
-    let summary = summary.map(|part| section(part, false));
-    let details = details.map(|part| section(part, true));
-    summary.into_iter().chain(details).filter(|section| !section.sentences.is_empty()).collect()
+fn section(kind: &'static str, title: &str, sentences: Vec<Sentence>) -> Section {
+    let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
+    Section { kind: kind.into(), title: title.into(), time_ms: None, sentences, evidence: false }
+}
+
+fn evidence(kind: &'static str, title: &str, sentences: Vec<Sentence>) -> Section {
+    Section { evidence: true, ..section(kind, title, sentences) }
 }
 
 /// Whether a reason has a figure that readers would compare with the uptime. Reasons are free texts of any policy.
@@ -77,13 +83,6 @@ fn quotes_a_share(explanation: &Explanation) -> bool {
 
 /// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.
 pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragraph> {
-    let paragraph = |section: &Section| {
-        let time = section.time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
-        let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
-        let title = format!("{}{time}", section.title);
-        Paragraph { title, sentences: sentences.collect(), evidence: section.evidence }
-    };
-
     let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
     let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect(), evidence: false };
 
@@ -93,6 +92,12 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
         paragraphs.insert(sections.len().min(1), steps);
     }
     paragraphs
+}
+
+fn paragraph(section: &Section) -> Paragraph {
+    let time = section.time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
+    let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
+    Paragraph { title: format!("{}{time}", section.title), sentences: sentences.collect(), evidence: section.evidence }
 }
 
 /// A name, or the first digits of the key.
@@ -180,15 +185,18 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
 
 /// Draws one character for each round, from the first one in which the member was queued.
 fn strip_of(recent: &[RecentRound]) -> String {
-    let mark = |seen: &RecentRound| match seen {
+    recent.iter().copied().skip_while(|seen| *seen == RecentRound::Out).map(mark).collect()
+}
+
+const fn mark(seen: RecentRound) -> char {
+    match seen {
         RecentRound::Up => '+',
         RecentRound::Down => 'x',
         RecentRound::FailedCheck => 'c',
         RecentRound::Doubtful => '?',
         RecentRound::Maintenance => 'm',
         RecentRound::Unknown | RecentRound::Out => '.',
-    };
-    recent.iter().skip_while(|seen| **seen == RecentRound::Out).map(mark).collect()
+    }
 }
 
 fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, facts: u16) -> String {
@@ -218,8 +226,9 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     text.extend(excuse(explanation, background));
 
     let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
-    let has_answered = |part: &&PolicyPart| explanation.verdict.is_some() || part.fault.is_some();
-    if let Some(part) = explanation.ban_policy.as_ref().filter(|part| suspect.is_none() || has_answered(part)) {
+    if let Some(part) = &explanation.ban_policy
+        && (suspect.is_none() || explanation.verdict.is_some() || part.fault.is_some())
+    {
         text.extend(policy("ban", part));
         if let Some(verdict) = &explanation.verdict {
             let strikes = pluralize(&verdict.strikes, "strike", "strikes");
@@ -332,16 +341,17 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
 
-    let is_return = |moved: &MoveView| {
-        is_automatic(moved)
-            && moved.from == Standing::Suspended.name()
-            && Standing::parse(&moved.to).is_some_and(Standing::is_paid)
-    };
     if points == 0 && explanation.moves.iter().any(is_return) {
         text.push("The reward policy saw the standing from before this round, which was suspended.".into());
     }
 
     text
+}
+
+fn is_return(moved: &MoveView) -> bool {
+    is_automatic(moved)
+        && moved.from == Standing::Suspended.name()
+        && Standing::parse(&moved.to).is_some_and(Standing::is_paid)
 }
 
 /// Why a node left the queue in a round. The settlement records each of these as a goodbye.
@@ -497,20 +507,21 @@ fn is_automatic(moved: &MoveView) -> bool {
 fn others(others: &OthersHit) -> String {
     let counts =
         [(others.banned, Standing::Banned), (others.suspended, Standing::Suspended), (others.warned, Standing::Warned)];
-    let group = |(count, standing): (u32, Standing)| {
-        let standing = standing.name();
-        let moves = others.moves.iter().filter(|moved| moved.to == standing);
-        let names = enumerate(moves.clone().map(|moved| label(moved.name.as_ref(), &moved.node)));
-        match moves.count() {
-            0 => format!("{count} {standing}"),
-            named if named < count as usize => format!("{count} {standing} (among them {names})"),
-            _ => format!("{count} {standing} ({names})"),
-        }
-    };
-
-    let groups = enumerate(counts.into_iter().filter(|(count, _)| *count > 0).map(group));
+    let hit = counts.into_iter().filter(|(count, _)| *count > 0);
+    let groups = enumerate(hit.map(|(count, standing)| group_of(others, count, standing)));
     if groups.is_empty() {
         return "No other node was warned, suspended or banned in this round.".into();
     }
     format!("Other nodes in this round: {groups}.")
+}
+
+/// The other nodes that got one standing, with the names that are known.
+fn group_of(others: &OthersHit, count: u32, standing: Standing) -> String {
+    let moves = others.moves.iter().filter(|moved| moved.to == standing.name());
+    let names = enumerate(moves.clone().map(|moved| label(moved.name.as_ref(), &moved.node)));
+    match moves.count() {
+        0 => format!("{count} {standing}"),
+        named if named < count as usize => format!("{count} {standing} (among them {names})"),
+        _ => format!("{count} {standing} ({names})"),
+    }
 }

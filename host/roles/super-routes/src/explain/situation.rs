@@ -2,7 +2,7 @@
 
 use api::text::without_standing;
 use api::view::explanation::{Explanation, Situation};
-use api::view::{FormerKey, KeyView, StateView};
+use api::view::{FormerKey, KeyView, NodeWarning, StateView};
 use kernel::Standing;
 use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::members::labels::parse_number;
@@ -60,12 +60,6 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text.extend(now.number_labels.iter().map(|(key, value)| number_label(key, value)));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
 
-    if let Some(limit) = &now.refused {
-        text.push(format!("It tries to connect, but is refused at a limit ({limit}). That costs no strikes.").into());
-    } else if let Some(refusal) = &now.refusal {
-        text.push(format!("It tries to connect, but the supers refuse it: {}.", refusal.reason).into());
-    }
-
     text.extend(now.maintenance.as_ref().map(|window| {
         let author = if window.is_by_operator() { "An operator" } else { "Its owner" };
         let reason = window.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
@@ -84,14 +78,23 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     // An early warning names the same times as the thresholds.
     let has_times =
         now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
-    let warning = if has_times { &background.cluster_warning } else { &now.warning };
-    text.extend(warning.as_ref().map(|warning| Sentence::from(format!("Warning: {warning}."))));
+    text.extend(now.warnings.iter().filter(|warning| !has_times || !warning.is_early()).map(warning_sentence));
     text.extend(thresholds(now, background.enforces_checks).into_iter().map(Sentence::from));
     if background.is_delayed_by_guardrail {
         text.push("A guardrail delays this. An operator can allow it earlier.".into());
     }
 
     text
+}
+
+fn warning_sentence(warning: &NodeWarning) -> Sentence {
+    let mut text = warning.text.clone();
+    // These two say what has happened, and not what may.
+    if [NodeWarning::REFUSED, NodeWarning::LAST_FAILURE].contains(&&*warning.cause) {
+        text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+        return format!("{text}.").into();
+    }
+    format!("Warning: {text}.").into()
 }
 
 fn number_label(key: &str, value: &str) -> Sentence {

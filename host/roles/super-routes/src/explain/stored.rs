@@ -61,19 +61,19 @@ impl StoredRound {
         let bans = store.bans_of(&node)?;
         // Bans from before feature level 3 are only among the changes of standing.
         let latest = store.moves(Some(node), None, PAGE)?.items;
-        let known = || bans.iter().map(|ban| &ban.moved).chain(&latest);
+        let known = bans.iter().map(|ban| &ban.moved).chain(&latest);
 
         let standing = member.imposed_standing();
         // Below feature level 9, history has the ban of a listed member as a suspension.
-        let is_cause = |moved: &Move| [standing, member.hot.standing].contains(&moved.to);
-        let cause = known().filter(|moved| is_cause(moved) && standing.is_worse_than(Standing::Good));
+        let causes = [standing, member.hot.standing];
+        let cause = known.clone().filter(|moved| causes.contains(&moved.to) && standing.is_worse_than(Standing::Good));
         let cause_round = cause.map(|moved| moved.round).max();
         let round = requested.or(cause_round).unwrap_or(settled);
 
-        let of_round = || bans.iter().filter(|ban| ban.moved.round == round);
+        let of_round = bans.iter().filter(|ban| ban.moved.round == round);
         let mut moves = store.moves(Some(node), Some(start_of(round)), PAGE)?.items;
         moves.retain(|moved| moved.round == round);
-        moves.extend(of_round().map(|ban| ban.moved.clone()));
+        moves.extend(of_round.clone().map(|ban| ban.moved.clone()));
         moves.sort_by_key(|moved| moved.index);
         moves.dedup();
 
@@ -87,7 +87,7 @@ impl StoredRound {
         numbers.push(member.profile.number);
         let row = record.as_ref().and_then(|record| Some((record, row_of(record, &numbers)?)));
 
-        let ban = of_round().find(|ban| ban.grounds.is_some());
+        let ban = of_round.clone().find(|ban| ban.grounds.is_some());
         let grounds = match (ban, row) {
             (Some(ban), _) => ban.grounds.clone(),
             (None, Some((record, at))) => Some(read_grounds(cluster, store, record, at)?),
@@ -114,7 +114,7 @@ impl StoredRound {
         let down = recent_facts.iter().flatten().filter(|facts| facts.condition == Condition::Down);
         let seen_up =
             recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
-        let last_ups = of_round().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
+        let last_ups = of_round.clone().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
 
         let RoundMoves { count, hits, named } = read_others(store, &moves, round)?;
         // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
@@ -126,7 +126,7 @@ impl StoredRound {
             None => None,
         };
 
-        let ban_rounds = known().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
+        let ban_rounds = known.clone().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
         let cause_grounds = match cause_round {
             None => None,
             Some(cause_round) if cause_round == round => grounds.clone(),
@@ -199,12 +199,11 @@ impl StoredChecks {
     pub fn of(&self, at: usize, state: &State) -> Option<MemberChecks> {
         let at = self.keys.position(at)?;
         let results: Vec<_> = self.report.by_seat(at).collect();
-        let name = |seat| name_of(state, &self.observers.iter().find(|(other, _)| *other == seat)?.1);
 
         Some(MemberChecks::of(
             (self.round, self.report.mode, self.report.excused.get(at)),
             &results,
-            name,
+            |seat| name_of(state, &self.observers.iter().find(|(other, _)| *other == seat)?.1),
             &self.reasons,
         ))
     }
@@ -247,8 +246,8 @@ fn read_grounds(
 }
 
 fn exceptions_in(record: Option<&RoundRecord>, numbers: &[MemberNumber]) -> Vec<Exception> {
-    let of = |number: &MemberNumber| record.map(|record| record.exceptions_of(*number));
-    let mut exceptions: Vec<Exception> = numbers.iter().filter_map(of).flatten().collect();
+    let Some(record) = record else { return Vec::new() };
+    let mut exceptions: Vec<Exception> = numbers.iter().flat_map(|number| record.exceptions_of(*number)).collect();
     // A member that leaves has the same exception for both policies.
     exceptions.dedup();
     exceptions

@@ -13,6 +13,9 @@ use kernel::{Answer, Command, Leave, Operation, Settings, Settle};
 use store::Disk;
 use supernode::test_cluster::TestCluster;
 
+use api::view::NodeObservation;
+use supernode::early_warnings::EarlyWarnings;
+
 use super::*;
 
 const ROUNDS: u32 = 50;
@@ -137,14 +140,14 @@ impl Run {
         let outlooks = projection.map(|projection| projection.run(&self.cluster.policy, || rounds.next().is_some()));
         let outlook = outlooks.and_then(|mut outlooks| outlooks.remove(node)).unwrap_or_default();
 
-        let refused = supernode::refused_members::RefusedMembers::default();
+        let observation = NodeObservation { warnings: warnings.all_of(state, node), ..NodeObservation::default() };
         explain(
             state,
             &self.store,
             *node,
             Some(state.meta.settled),
             &outlook,
-            (warnings, &refused),
+            observation,
             super::Reader { caller: rest::access::Caller::default(), shows_addresses: true, shows_others: true },
         )
         .unwrap()

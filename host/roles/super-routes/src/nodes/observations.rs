@@ -11,7 +11,10 @@ use kernel::State as Cluster;
 use kernel::checks::report::CheckedRound;
 use kernel::members::Member;
 use rest::access::Caller;
+use supernode::bulletins::SharedFacts;
 use supernode::connected_followers::ConnectedFollowers;
+use supernode::early_warnings::EarlyWarnings;
+use supernode::refused_members::RefusedMembers;
 use wire::records::NodeInfo;
 
 use crate::App;
@@ -39,6 +42,11 @@ pub struct Observations {
     pub only_about: Option<NodeId>,
     /// The checks of the last settled round.
     pub checked: Option<Arc<CheckedRound>>,
+    pub warnings: Arc<EarlyWarnings>,
+    /// What all supers know about members' connections.
+    pub shared: SharedFacts,
+    /// The members that this super refuses. They can be more than it shares.
+    pub refused: RefusedMembers,
 }
 
 impl Observations {
@@ -60,6 +68,9 @@ impl Observations {
             caller,
             only_about: caller.only_about(app),
             checked: part.checks.latest(),
+            warnings: Arc::clone(&part.warnings.borrow()),
+            shared: part.hub.bulletins().facts(),
+            refused: part.alerts.refused_members().clone(),
         })
     }
 
@@ -96,19 +107,28 @@ impl Observations {
             last_pong_ms: stream.as_ref().and_then(|stream| stream.last_pong_ms),
             rtt_us: stream.as_ref().and_then(|stream| stream.rtt_us),
             now_ms: self.now_ms,
-            same_key: stream.and_then(|stream| stream.same_key),
+            same_key: self.shared.same_key(node).or_else(|| stream?.same_key),
             shows_addresses: self.shows_addresses,
             hides_payout_address: !self.caller.sees_payout_address(node, state),
             accepted_versions: state.members.get(node).and_then(|member| version_mismatch(state, member)),
-            in_pool: false,
-            checks: None,
+            ..NodeObservation::default()
         }
     }
 
-    /// Like [`Self::of_node`], with the member's checks and its place in the pool. Filters and orders do not need these.
+    /// Like [`Self::of_node`], with the member's checks, its place in the pool and its warnings. Filters and orders do not
+    /// need these.
     pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
-        let checks = MemberChecks::latest(node, self.checked.as_deref(), state);
-        NodeObservation { in_pool: is_published(node, state), checks, ..self.of_node(node, state) }
+        // A bulletin can be older than the round in which the member has found a place.
+        let is_silent = state.members.get(node).is_some_and(|member| !member.has_answered());
+        let refusal = self.shared.refusal(node).filter(|_| is_silent).or_else(|| self.refused.refusal(node, state));
+
+        NodeObservation {
+            in_pool: is_published(node, state),
+            checks: MemberChecks::latest(node, self.checked.as_deref(), state),
+            refusal,
+            warnings: self.warnings.all_of(state, node),
+            ..self.of_node(node, state)
+        }
     }
 }
 

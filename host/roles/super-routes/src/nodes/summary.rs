@@ -2,9 +2,7 @@
 
 use api::problem::Problem;
 use api::sorting::STANDINGS;
-use api::view::{
-    HeldMember, MemberSummary, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth, non_empty,
-};
+use api::view::{HeldMember, MemberSummary, MembersByActivity, NetworkHealth, NodeState, OldPoolView, PoolHealth};
 use axum::extract::State;
 use kernel::NodeId;
 use kernel::State as Cluster;
@@ -18,9 +16,6 @@ use crate::App;
 use crate::nodes::pool::{PoolCache, own_trouble};
 use crate::response::ReadResponse;
 use crate::stoppages::stoppages;
-
-/// Maximum number of held members in a summary.
-const MAX_HELD: usize = 100;
 
 /// Counts the members by state and by standing, and names those whose moves wait for an operator.
 ///
@@ -85,16 +80,11 @@ impl Tally {
         let health =
             NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect, &stoppages(state, &self.supers));
 
-        let held = state.held_members().into_iter().take(MAX_HELD).map(|(node, member)| HeldMember {
-            node: node.to_string(),
-            name: non_empty(&member.profile.name),
-            strikes: member.hot.strikes,
-        });
-
         MemberSummary {
             text: self.summary.states_text(),
             health,
-            held: held.collect(),
+            held: HeldMember::first_of(state),
+            held_total: state.held_members().len(),
             pays: state.pays_points(),
             ..self.summary
         }

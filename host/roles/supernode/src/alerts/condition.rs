@@ -78,6 +78,8 @@ pub struct Health {
     pub silent_followers: SilentFollowers,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
+    /// The nodes whose moves are held, in words; empty if none is known.
+    pub held_nodes: String,
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
     pub suspect_rounds: Option<SuspectRounds>,
     /// One alert for each outage of many members.
@@ -207,12 +209,13 @@ impl Health {
         all.rule_out_others(AlertCode::MovesHeld, true);
         for slot in &self.held_slots {
             let hint = format!(
-                "`pingward policy accept {slot}` approves them, up to the guardrails' limit; if a new policy is the cause, \
+                "`pingward policy accept {slot}` approves them, up to the guardrails' limit, and with --dry-run lists them; if a new policy is the cause, \
                  `pingward policy rollback {slot}` restores the previous one, and `pingward bans lift --policy DIGEST` \
                  ends its bans"
             );
-            let alert = AlertCode::MovesHeld
-                .alert(format!("changes of standing by the {slot} policy wait for an operator's approval"), hint);
+            let nodes = if self.held_nodes.is_empty() { String::new() } else { format!(": {}", self.held_nodes) };
+            let summary = format!("changes of standing by the {slot} policy wait for an operator's approval{nodes}");
+            let alert = AlertCode::MovesHeld.alert(summary, hint);
             all.push(alert.about(slot).label("slot", slot));
         }
     }

@@ -79,9 +79,17 @@ impl ChangedFiles {
             self.unseen.clear();
         }
 
+        let members = checked.queue.iter().map(|node| state.members.get(node));
+        let has_window: Vec<bool> =
+            members.map(|member| member.is_some_and(|it| state.expects_maintenance(it, 1))).collect();
+
         let mut by_super = Vec::new();
         for (seat, columns) in &checked.checks.seats {
-            let counts = FileCounts::of(columns.results().map(|result| result.verdict), reasons);
+            let unplanned = has_window.iter().enumerate().filter_map(|(at, has_window)| {
+                let verdict = columns.get(at)?.verdict;
+                (verdict.outcome == CheckOutcome::Passed || !has_window).then_some(verdict)
+            });
+            let counts = FileCounts::of(unplanned, reasons);
             let passes = columns.results().filter(|result| result.verdict.outcome == CheckOutcome::Passed).count();
             by_super.push((*seat, 2 * passes > counts.replies, counts));
         }

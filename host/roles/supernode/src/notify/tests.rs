@@ -40,9 +40,9 @@ impl Watched {
     fn read(&mut self) -> Vec<Kind> {
         let node = self.node;
         let state = &self.cluster.state;
-        let observation = NodeObservation { now_ms: state.meta.stamp_ms, ..NodeObservation::default() };
-        let warning = self.cluster.warnings(8).of(state, &node);
-        let detail = NodeDetail::of(&node, &state.members[&node], &observation, warning, state);
+        let warnings = self.cluster.warnings(8).all_of(state, &node);
+        let observation = NodeObservation { now_ms: state.meta.stamp_ms, warnings, ..NodeObservation::default() };
+        let detail = NodeDetail::of(&node, &state.members[&node], &observation, state);
 
         let condition = self.condition.updated(&detail, Duration::from_secs(60)).unwrap();
         let changes = condition.changes_since(&self.condition, Subject { node, name: None, time_ms: 0 });

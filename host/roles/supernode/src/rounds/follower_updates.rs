@@ -9,7 +9,7 @@ use api::view::StateView;
 use kernel::checks::CheckMode;
 use kernel::checks::report::CheckedRound;
 use kernel::members::HelloRejection;
-use kernel::members::warning::{Warning, WarningCause};
+use kernel::members::warning::Warning;
 use kernel::members::welcome::WelcomeContent;
 use kernel::{NodeId, RoundId, State};
 use net::cluster_time::system_time_ms;
@@ -128,17 +128,14 @@ impl Supernode {
             .read(|state| nodes.iter().map(|node| stream_action(state, &warnings, checked.as_deref(), node)).collect());
 
         let welcome = self.changed_welcome(&nodes);
+        let shared = self.hub.bulletins().facts();
         let now_us = self.now_us();
         for (node, action) in nodes.iter().zip(actions) {
             match action {
                 StreamAction::SendStatus(mut status) => {
                     self.send_changed_welcome(node, welcome.as_ref());
-                    if let Some(from) = self.followers.same_key(node, now_us) {
-                        let text = format!(
-                            "another machine connects from {from} with the same key and is rejected: give it a key of \
-                             its own"
-                        );
-                        status.warning = Some(Warning::new(WarningCause::DuplicateKey, text));
+                    if let Some(from) = self.followers.same_key(node, now_us).or_else(|| shared.same_key(node)) {
+                        status.warning = Warning::join([Some(Warning::about_same_key(Some(&from))), status.warning]);
                     }
                     let _sent = self.followers.send_status(node, *status);
                 }

@@ -26,6 +26,8 @@ pub enum Remark {
     /// No other node has told this one which records are sealed.
     Unconfirmed,
     StoresNone,
+    /// The node stores no new records at the moment, for this reason.
+    NotStoring(String),
     /// A super has dropped some of the records.
     Expired,
     /// The stream ends early for this reason.
@@ -57,6 +59,7 @@ impl Remark {
                 "this node cannot tell whether it lacks records: it reaches too few supers and validators".into()
             }
             Self::StoresNone => "this node stores no records, because its records.keep is \"none\"".into(),
+            Self::NotStoring(why) => format!("this node stores no new records: {why}; another node may have them"),
             Self::Expired => "this node is a super, which lacks expired records and those from before a restore".into(),
             Self::Failed(why) => format!("this node cannot read its records: {why}"),
         }
@@ -74,6 +77,7 @@ impl Remark {
             Self::Missing(records) => ("missing", Some(records)),
             Self::Unconfirmed => ("unconfirmed", None),
             Self::StoresNone => ("stores_none", None),
+            Self::NotStoring(_) => ("not_storing", None),
             Self::Expired => ("expired", None),
             Self::Failed(_) => ("failed", None),
         };

@@ -87,6 +87,11 @@ pub trait Source: Send + Sync {
     /// The next records after a position. `None` if there is nothing new.
     fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>>;
 
+    /// Why the node stores no new records. A stream asks regularly while it waits for some.
+    fn obstacle(&mut self) -> Option<Remark> {
+        None
+    }
+
     /// Waits for more records. `false` if there will be none.
     fn wait_for_more(&mut self, after: RecordPosition) -> BoxFuture<'_, bool>;
 }

@@ -53,7 +53,7 @@ fn new_node() -> (watch::Sender<Option<RecordPosition>>, Box<dyn Source>) {
 fn writer(buffer: usize) -> (StreamWriter<Event>, mpsc::Receiver<Event>) {
     let (sender, items) = mpsc::channel(buffer);
     let (_, source) = new_node();
-    (StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source }, items)
+    (StreamWriter { obstacle: None, sender, read_timeout: Duration::from_secs(20), author: None, source }, items)
 }
 
 /// The next item, as it is sent to a client.
@@ -72,7 +72,7 @@ async fn a_stream_begins_with_its_position_or_sends_it_once_it_is_known() {
 
     let (node, source) = new_node();
     let (sender, mut items) = mpsc::channel(2);
-    let starting = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source };
+    let starting = StreamWriter { obstacle: None, sender, read_timeout: Duration::from_secs(20), author: None, source };
     let reading = async {
         assert_eq!(next_text(&mut items).await, ": pingward\nretry: 1000\n\n");
         node.send_replace(Some(end_of_batch(LogIndex(40))));
@@ -100,7 +100,13 @@ async fn a_position_beyond_the_end_is_reported() {
 #[tokio::test]
 async fn an_export_over_grpc_that_may_lack_records_ends_with_an_error() {
     let (sender, mut items) = mpsc::channel::<Result<wire::pb::WatchedRecord, tonic::Status>>(2);
-    let writer = StreamWriter { sender, read_timeout: Duration::from_secs(20), author: None, source: new_node().1 };
+    let writer = StreamWriter {
+        obstacle: None,
+        sender,
+        read_timeout: Duration::from_secs(20),
+        author: None,
+        source: new_node().1,
+    };
 
     let (_, first) = tokio::join!(writer.run(Some(After::Event(RecordPosition::OLDEST)), None, false), items.recv());
     assert_eq!(first.unwrap().unwrap_err().message(), Remark::Unconfirmed.text());

@@ -4,6 +4,7 @@ use kernel::policies::decide::Slot;
 use kernel::{Operation, Outcome};
 
 use super::{Promise, SettledRound};
+use crate::Micros;
 use crate::policies::BAN_STRIKES;
 use crate::world::World;
 
@@ -16,6 +17,8 @@ pub(super) struct GuardrailHistory {
     mistake: Option<Mistake>,
     /// Number of rounds that the right policy has judged in a row.
     right_rounds: u32,
+    /// Until then, more nodes fail than the right policy may exclude. Afterwards, the hold must end by itself.
+    recovered_us: Option<Micros>,
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +35,14 @@ struct Mistake {
 impl World {
     pub(super) const fn was_mistaken_policy(&self) -> bool {
         self.oracle.promises.guardrails.mistake.is_some()
+    }
+
+    pub(crate) const fn tolerate_hold(&mut self, until_us: Micros) {
+        self.oracle.promises.guardrails.recovered_us = Some(until_us);
+    }
+
+    pub(super) const fn is_hold_tolerated(&self) -> bool {
+        self.oracle.promises.guardrails.recovered_us.is_some()
     }
 
     pub(super) fn follow_decision(&mut self, operation: &Operation, outcome: &Outcome) {
@@ -73,6 +84,17 @@ impl World {
         let history = &mut self.oracle.promises.guardrails;
         history.right_rounds += 1;
 
+        if let Some(recovered_us) = history.recovered_us {
+            if self.now_us >= recovered_us {
+                history.recovered_us = None;
+                if has_alert {
+                    self.break_promise(Promise::HoldEndsByRecovery, "all nodes work again, but moves still wait");
+                }
+            } else if has_alert {
+                self.count("rounds with a hold that recovery ends");
+            }
+            return;
+        }
         if has_alert && history.right_rounds > DECISION_ROUNDS {
             let text = "moves wait for an approval, although the policy is right and only a few nodes fail at a time";
             self.break_promise(Promise::NoNeedlessApproval, text);

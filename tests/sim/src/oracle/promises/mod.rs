@@ -7,6 +7,7 @@
 //! A broken promise does not end the run, so one run reports all of them.
 
 mod guardrails;
+mod maintenance;
 mod owners;
 mod pool;
 mod views;
@@ -39,6 +40,11 @@ enum Promise {
     RepairedNodeReturns,
     FailingNodeIsExcluded,
     CheaterIsBanned,
+    BrokenMirrorLeavesPool,
+    FailingNodeEarnsNothing,
+    StrikesDecideStanding,
+    HoldEndsByRecovery,
+    PlannedWorkIsNoFailure,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +56,7 @@ pub(super) struct Promises {
     pool: pool::PoolTimes,
     /// The nodes without a fault that were in the pool after the last calm round.
     pooled: Vec<usize>,
+    window: Option<maintenance::Window>,
 }
 
 impl World {
@@ -57,6 +64,7 @@ impl World {
     pub(super) fn check_promises_after_command(&mut self, command: &Command, outcome: &Outcome) {
         if let Some(operation) = command.operation() {
             self.follow_decision(operation, outcome);
+            self.follow_window(operation, outcome);
         }
         self.check_views();
     }
@@ -73,6 +81,8 @@ impl World {
 
         self.check_guardrails(&round);
         self.check_owners(&round);
+        self.check_window();
+        self.check_broken_mirrors(&round);
         self.measure_pool(&round);
         self.check_pool_behind_origin(&round);
     }

@@ -1,5 +1,5 @@
 //! A node that works gets no strike and is paid, whatever happens to supers, to other nodes and to the length of rounds.
-//! A node that fails or cheats is excluded, and it returns after its repair.
+//! A node that fails or cheats earns nothing and is excluded, and it returns on probation after its repair.
 
 use api::view::NodeState;
 use kernel::Standing;
@@ -48,6 +48,8 @@ impl World {
             }
 
             self.check_offender(at, standing, &mut history, round);
+            self.check_standing(at, round);
+            self.check_unpaid(at, round);
             self.oracle.promises.nodes.insert(at, history);
         }
     }
@@ -76,6 +78,46 @@ impl World {
         }
     }
 
+    /// Two strikes give a warning, three a suspension, and five a ban. A ban ends in probation.
+    fn check_standing(&mut self, at: usize, round: &SettledRound<'_>) {
+        let member = &self.oracle.state.members[&self.node_of(at)];
+        let (standing, strikes) = (member.hot.standing, member.hot.strikes);
+        let Some(&(_, before, ..)) = round.before.get(&member.profile.number) else { return };
+        if round.is_mistaken || before == standing || self.is_row(at) || self.is_hold_tolerated() {
+            return;
+        }
+
+        let is_right = match (before, standing) {
+            (Standing::Banned, _) => standing == Standing::Probation,
+            (Standing::Probation, _) | (_, Standing::Good | Standing::Probation) => true,
+            (_, Standing::Warned) => strikes == 2,
+            (_, Standing::Suspended) => strikes == 3,
+            (_, Standing::Banned) => strikes == 5,
+        };
+        self.count("changes of standing by strikes");
+        if !is_right {
+            let text = format!("{} goes from {before} to {standing} with {strikes} strikes", self.name_of(at));
+            self.break_promise(Promise::StrikesDecideStanding, &text);
+        }
+    }
+
+    /// A node earns nothing in a round through which it fails, or which it begins suspended.
+    fn check_unpaid(&mut self, at: usize, round: &SettledRound<'_>) {
+        use ServiceFault::{Hangs, Refuses, RepliesWrongly};
+        let number = self.oracle.state.members[&self.node_of(at)].profile.number;
+        let Some(row) = round.record.members.iter().position(|other| *other == number) else { return };
+
+        let dead_since_us = self.followers.get(at).and_then(|follower| follower.dead_since_us);
+        let broken = self.services.fault_of(at).filter(|(_, fault)| matches!(fault, Hangs | Refuses | RepliesWrongly));
+        let has_failed = dead_since_us.or(broken.map(|(since_us, _)| since_us)).is_some_and(|us| us < round.opened_us);
+
+        let points = round.record.points[row];
+        if points > 0 && (has_failed || round.before[&number].1.is_excluded()) {
+            let text = format!("{} fails or is suspended, but earns {points} points", self.name_of(at));
+            self.break_promise(Promise::FailingNodeEarnsNothing, &text);
+        }
+    }
+
     fn check_offender(&mut self, at: usize, standing: Standing, history: &mut NodeHistory, round: &SettledRound<'_>) {
         use ServiceFault::{Hangs, Refuses, RepliesWrongly};
         let follower = self.followers.get(at);
@@ -87,7 +129,7 @@ impl World {
         if is_punished && history.unpunished_rounds > 0 {
             self.count(if cheats { "cheaters banned" } else { "failing nodes excluded" });
         }
-        if is_punished || !cheats && !fails {
+        if is_punished || !cheats && !fails || self.is_hold_tolerated() {
             history.unpunished_rounds = 0;
         } else if round.is_calm && !round.record.guard_result.is_suspect() {
             history.unpunished_rounds += 1;

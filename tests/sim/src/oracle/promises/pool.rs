@@ -1,7 +1,7 @@
 //! A rare failure costs a mirror little traffic. A partial mirror and a flapping port get almost none. These failures
 //! are random, so the time in the pool is judged over the whole run.
 //!
-//! A failure or a change at the origin takes no mirror out of the pool.
+//! A dead or stale mirror leaves the pool at once. A failure or a change at the origin takes no mirror out of the pool.
 
 use super::{Promise, SettledRound};
 use crate::services::ServiceFault;
@@ -59,6 +59,28 @@ impl World {
             };
             time.rounds += 1;
             time.rounds_in_pool += u64::from(state.pool_entry(&node).is_some());
+        }
+    }
+
+    pub(super) fn check_broken_mirrors(&mut self, round: &SettledRound<'_>) {
+        use ServiceFault::{Hangs, IsStale, Refuses, RepliesWrongly};
+        if !round.is_calm || round.record.guard_result.is_suspect() {
+            return;
+        }
+
+        for at in self.followers.len()..self.member_count() {
+            if let Some((since_us, fault @ (Hangs | Refuses | RepliesWrongly | IsStale))) = self.services.fault_of(at)
+                && since_us < round.opened_us
+            {
+                self.count("rounds of broken mirrors");
+                if self.oracle.state.pool_entry(&self.node_of(at)).is_some() {
+                    let text = format!(
+                        "{} has had the fault {fault:?} for a whole round, but is in the pool",
+                        self.name_of(at)
+                    );
+                    self.break_promise(Promise::BrokenMirrorLeavesPool, &text);
+                }
+            }
         }
     }
 

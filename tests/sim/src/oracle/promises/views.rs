@@ -11,6 +11,10 @@ impl World {
         let state = &self.oracle.state;
         let (mut outages, mut hidden) = (0, None);
         for (node, member) in state.members.iter().filter(|(_, member)| member.lasting_outage().is_some()) {
+            // The health of the network leaves out planned work.
+            if state.expects_maintenance(member, 1) {
+                continue;
+            }
             outages += 1;
             let shown = NodeState::of(node, member, state);
             if shown == NodeState::Unknown || !StateFilter::NotUp.selects(node, member, state) {

@@ -21,6 +21,14 @@ const labelsText = ({ labels }) => Object.entries(labels).map(([key, value]) => 
 const titled = (text, style) => (text ? html`<span class=${style} title=${text}>${text}</span>` : NONE);
 
 /** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
+/** The warnings that only give details of a state's cause. */
+const DETAILS = ["last_failure", "suspension", "ban", "hold", "failed_check"];
+
+function causeOf({ state_cause: stateCause, warnings = [] }) {
+  const further = warnings.filter(({ cause }) => !DETAILS.includes(cause)).map(({ text }) => text);
+  return [stateCause, ...further].filter(Boolean).join("; ") || null;
+}
+
 function checkCell({ check, state_cause: stateCause }) {
   const cause = withLocalTimes(stateCause);
   if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");
@@ -55,7 +63,7 @@ const COLUMNS = {
     tieBreaker: (a, b) => b.check.value - a.check.value,
     cell: checkCell,
   },
-  cause: field("Cause", "state_cause", (cause) => titled(withLocalTimes(cause)), "grows"),
+  cause: { title: "Cause", style: "grows", value: causeOf, cell: (node) => titled(withLocalTimes(causeOf(node))) },
   labels: {
     title: "Labels",
     style: "optional grows",

@@ -52,20 +52,20 @@ function Notices({ node }) {
   if (hasLeft(node)) {
     return html`<${Notice} tone=${toneOf(state)} title=${title} hint=${STATE_HINTS[state]} />`;
   }
-  const warning = node.warning && capitalize(node.warning);
   const hints = [
     node.outage?.never_served && "It has never been up.",
     STATE_HINTS[state],
     node.probation_left ? `${count(node.probation_left, "round")} of probation left.` : returnHint(node),
-    warning && `${warning}.`,
   ];
   const details = { quote: standingReason(node), hint: hints.filter(Boolean).join(" ") };
   function mainNotice() {
     if (state !== "up") return html`<${Notice} tone=${toneOf(state)} title=${title} ...${details} />`;
     if (standing !== "good") return html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} ...${details} />`;
-    return warning && html`<${Notice} tone="warn" title=${warning} />`;
+    return null;
   }
-  return html`${mainNotice()}${checkNotice(node, "Its service")}${maintenanceNotice(node.maintenance)}`;
+  const warnings = node.warnings.map(({ text }) => html`<${Notice} tone="warn" title=${capitalize(text)} />`);
+  const namesFailure = node.warnings.some(({ cause }) => cause === "last_failure");
+  return html`${mainNotice()}${warnings}${!namesFailure && checkNotice(node, "Its service")}${maintenanceNotice(node.maintenance)}`;
 }
 
 function standingNotes(node) {
