@@ -255,7 +255,7 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
         "super-1's check failed after 2.0 ms: 3 days behind, limit 6 h.",
         "with the config {\"max_age\":\"6 h\"}.",
         "It was last up in round",
-        "Run `pingward doctor --config node.toml`",
+        "In the node's folder on its machine, run `pingward doctor --config node.toml`",
     ];
     let fresh = rig.read(&path(1, "")).await;
     assert_says(&fresh, &lasting);
@@ -320,7 +320,7 @@ async fn a_failure_without_a_strike_is_explained() {
     assert_eq!([causes(&void), causes(&rig.read(&path(3, "")).await)], [["unchecked"], ["unjudged"]]);
     let earlier = rig.read(&path(1, &format!("?round={observed}"))).await;
     assert_says(&earlier, &first);
-    assert_says(&earlier, &["In round 6, ", "'s check failed after 2.0 ms: 3 days behind"]);
+    assert_says(&earlier, &["Its latest failed check was that of ", " in round 6: 3 days behind"]);
 
     rig.settle_checks(&[(1, STALE)]).await;
     assert_says(&rig.read(&path(1, "")).await, &["1 of them was excused (patience), because a service's first two"]);

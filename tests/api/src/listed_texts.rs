@@ -124,7 +124,7 @@ async fn an_explanation_names_the_list_the_missing_checks_and_the_way_to_claim()
             "It is on the list \"mirrors\"",
             "Its endpoint is http://a.org.",
             "/.well-known/pingward-owner",
-            &format!("Run `pingward nodes verify {} --api URL`.", node("a.org").short()),
+            &format!("the operator runs `pingward nodes verify {} --owner PUBLIC_KEY`.", node("a.org").short()),
             "The node got 0 points.",
         ],
     );
@@ -167,7 +167,7 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
             "It is checked, but gets neither traffic nor pay",
             "go on during its ban",
             "The ban ends after round",
-            "Run `pingward check http://a.org --component FILE --policy-config '{}'`.",
+            "On any machine, run `pingward check http://a.org --component FILE --policy-config '{}' --timeout ",
             &object,
         ],
     );

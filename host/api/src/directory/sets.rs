@@ -332,7 +332,7 @@ impl Directory {
     fn facts_of(&self, incarnation: Incarnation<'_>, sealed: &RecordSet) -> Option<EarlierSets> {
         let genesis = parse_genesis(incarnation.cluster)?;
 
-        // A directory without tenures still lists all records of its own incarnation. It says nothing about rounds.
+        // A directory without tenures still lists all records of its own incarnation. It lists no rounds.
         let last_record = sealed.within(genesis).ranges().next_back().map(|(_, range)| *range.end());
         let bound = last_record.filter(|_| incarnation.is_current).map(|last| Tenure::unknown(last, last, u64::MAX));
 

@@ -392,6 +392,8 @@ impl Advice {
             "In a super's folder, the operator runs"
         } else if command.ends_with("--config node.toml") {
             "In the node's folder on its machine, run"
+        } else if command.contains("--owner-key") || command.contains("owner.key") {
+            "On the machine with the owner key, run"
         } else {
             "On any machine, run"
         };

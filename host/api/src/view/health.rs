@@ -72,6 +72,8 @@ pub struct MembersByActivity {
     pub active: ConditionCounts,
     /// The others.
     pub inactive: ConditionCounts,
+    /// Those of `active` that work in a window of maintenance.
+    pub up_in_window: u64,
 }
 
 impl MembersByActivity {
@@ -82,12 +84,12 @@ impl MembersByActivity {
         }
 
         let condition = state.facts_of(member).condition;
-        let is_active = state.is_active(node, member, condition, state.meta.settled_ms);
-        // The pool lacks a member with a window, even while it works.
-        let has_window = condition != Condition::Out && state.expects_maintenance(member, 1);
-
-        let counts = if is_active { &mut self.active } else { &mut self.inactive };
-        counts.add(if has_window { Condition::Maintenance } else { condition }, 1);
+        if state.is_active(node, member, condition, state.meta.settled_ms) {
+            self.active.add(condition, 1);
+            self.up_in_window += u64::from(condition == Condition::Up && state.expects_maintenance(member, 1));
+        } else {
+            self.inactive.add(condition, 1);
+        }
     }
 }
 
@@ -153,8 +155,7 @@ pub struct NetworkHealth {
     pub nodes: u64,
     /// Number of endpoints in the pool; null unless a check is active.
     pub pool: Option<u64>,
-    /// Of `nodes`, those that have served within a day, by their condition in the last settled round. One with a window
-    /// counts as in maintenance, even if it works.
+    /// Of `nodes`, those that have served within a day, by their condition in the last settled round.
     #[serde(default)]
     #[schema(required = true)]
     pub active: Conditions,
@@ -173,7 +174,10 @@ impl NetworkHealth {
         is_suspect: bool,
         stoppages: &[Stoppage],
     ) -> Self {
-        let MembersByActivity { active, inactive } = *members;
+        let MembersByActivity { mut active, inactive, up_in_window } = *members;
+        // The pool lacks a member with a window even while it works, so the verdict leaves it out too.
+        active.up -= up_in_window;
+        active.maintenance += up_in_window;
         let enforced_pool = pool.filter(|pool| pool.is_enforced);
 
         let (state, text, caveat) = if let Some(trouble) = trouble {
@@ -194,7 +198,7 @@ impl NetworkHealth {
             caveat,
             nodes: active.total() + inactive.total(),
             pool: pool.map(|pool| pool.size),
-            active: active.into(),
+            active: members.active.into(),
             inactive: inactive.total(),
         }
     }
@@ -447,7 +451,7 @@ mod tests {
     #[test]
     fn nodes_that_have_not_served_for_a_day_are_named_apart() {
         let health = |active: &[(Condition, u64)], inactive: &[(Condition, u64)]| {
-            let members = MembersByActivity { active: counts(active), inactive: counts(inactive) };
+            let members = MembersByActivity { active: counts(active), inactive: counts(inactive), up_in_window: 0 };
             NetworkHealth::of(&members, None, None, false, &[])
         };
 
@@ -461,5 +465,15 @@ mod tests {
         assert_eq!(health(&[], &[(Out, 2)]).state, HealthState::Down);
         assert!(health(&[], &[(Doubtful, 2)]).text.starts_with("The network seems to be down: it has 2 nodes"));
         assert_eq!(health(&[], &[(Unobserved, 2)]).state, HealthState::Unknown);
+    }
+
+    #[test]
+    fn nodes_that_work_in_a_window_do_not_lower_the_verdict() {
+        let active = counts(&[(Condition::Up, 15)]);
+        let pool = PoolHealth { size: 6, old: None, is_enforced: true };
+        let members = MembersByActivity { active, up_in_window: 9, ..MembersByActivity::default() };
+
+        let health = NetworkHealth::of(&members, Some(pool), None, false, &[]);
+        assert_eq!((health.state, health.active.up), (HealthState::Healthy, 15), "{}", health.text);
     }
 }

@@ -20,6 +20,8 @@ pub struct NodeWarning {
     pub cause: Cow<'static, str>,
     /// A sentence without its capital and its full stop. The wording may change.
     pub text: String,
+    /// Whether it only gives details of `state_cause`, so that a row can leave it out.
+    pub detail: bool,
 }
 
 impl NodeWarning {
@@ -39,19 +41,18 @@ impl NodeWarning {
                 }
                 None => format!("it tries to connect, but the supers refuse it: {}", refusal.reason),
             };
-            all.push(Self { cause: Self::REFUSED.into(), text });
+            all.push(Self::new(Self::REFUSED, text));
         }
 
-        let lacks_place = state.running_check().is_some() && !state.is_in_pool(member);
+        let lacks_place =
+            state.running_check().is_some() && member.profile.service.is_some() && !state.is_in_pool(member);
         let mut checks = observation.checks.iter().chain(&observation.earlier_checks).filter(|_| lacks_place);
-        all.extend(checks.find_map(last_failure).map(|text| Self { cause: Self::LAST_FAILURE.into(), text }));
+        all.extend(checks.find_map(last_failure).map(|text| Self::new(Self::LAST_FAILURE, text)));
 
         let from = observation.same_key.as_deref();
         let same_key = from.map(|from| Warning::about_same_key(Some(from).filter(|_| observation.shows_addresses)));
         for warning in same_key.iter().chain(&observation.warnings) {
-            all.extend(
-                warning.causes.first().map(|cause| Self { cause: cause.name().into(), text: warning.text.clone() }),
-            );
+            all.extend(warning.causes.first().map(|cause| Self::new(cause.name(), warning.text.clone())));
         }
         all
     }
@@ -62,9 +63,9 @@ impl NodeWarning {
         matches!(WarningCause::parse(&self.cause), Some(Suspension | Ban | Hold | FailedCheck))
     }
 
-    /// Whether it adds to the cause of the member's state, in a line that has both. The others only give details.
-    pub fn adds_to_cause(&self) -> bool {
-        !self.is_early() && self.cause != Self::LAST_FAILURE
+    fn new(cause: &'static str, text: String) -> Self {
+        let warning = Self { cause: cause.into(), text, detail: false };
+        Self { detail: warning.is_early() || cause == Self::LAST_FAILURE, ..warning }
     }
 }
 

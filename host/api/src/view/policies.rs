@@ -322,14 +322,10 @@ impl FailureView {
         let round = self.round;
         let time = format_utc(self.time_ms);
         let replaced = if self.replaced { " and was replaced automatically" } else { "" };
-        let cause = match (self.kind.as_deref(), self.message.as_deref()) {
-            (Some(kind), Some(message)) => format!(": {kind}: {message}"),
-            (Some(kind), None) => format!(", with a fault of the kind `{kind}`; `pingward policy list` explains it"),
-            (None, Some(message)) => format!(": {message}"),
-            (None, None) => String::new(),
-        };
+        let kind = self.kind.as_ref().map(|kind| format!(", with a fault of the kind `{kind}`")).unwrap_or_default();
+        let message = self.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
 
-        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{cause}")
+        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{kind}{message}")
     }
 
     /// What an operator can do about it.

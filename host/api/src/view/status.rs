@@ -171,7 +171,8 @@ pub struct GroupStatus {
     pub validators: usize,
     /// Number of signatures that seal a batch of records.
     pub quorum: usize,
-    /// State of the records, as the leader sees it: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no policy`, `failing policy`, `too few
+    /// State of the records, as the leader sees it: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no majority of the supers`,
+    /// `no policy`, `failing policy`, `too few
     /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.

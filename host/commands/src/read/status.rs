@@ -37,6 +37,9 @@ const ROUTINE_ROWS: [&str; 12] = [
     "leader",
 ];
 
+const EMPTY_SUPER_HINT: &str = "its log says what it waits for. If it has lost its data, the log has the commands that add it \
+                                again, to be run on another super";
+
 /// Show how a running node is doing
 ///
 /// For a super, this begins with the health of the network and the nodes that are not up, and ends with the alerts of all supers.
@@ -59,7 +62,8 @@ impl Status {
         let api = self.source.node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
-        if output.output == Format::Table && decode::<view::Status>(&status)?.group.is_some() {
+        let decoded: view::Status = decode(&status)?;
+        if output.output == Format::Table && decoded.group.is_some() && !is_empty_super(&decoded) {
             let Network { opening, pay } = Network::read(&api).await;
             return output.show(&status, |status| fitted_text(&opening, status_rows(status, &pay), fits_screen));
         }
@@ -111,7 +115,15 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         rows.push(("signing policy", field(&validator.signing_policy.as_ref().map(ToString::to_string))));
         rows.extend(alert_rows(&validator.alerts));
     }
-    rows.extend(status.group.iter().flat_map(super_rows));
+    match &status.group {
+        Some(group) if is_empty_super(status) => {
+            rows.push(("waiting", "this super is empty, and belongs to no cluster yet".into()));
+            rows.push(("hint", EMPTY_SUPER_HINT.into()));
+            rows.extend(alert_rows(&group.alerts));
+        }
+        Some(group) => rows.extend(super_rows(group)),
+        None => {}
+    }
 
     let clock_off_ms = status.group.as_ref().and_then(|group| group.clock_off_ms);
     if let Some(ms) = clock_off_ms.or_else(|| status.own.as_ref()?.clock_off_ms) {
@@ -137,6 +149,11 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
     }
 
     rows
+}
+
+/// Such a super knows nothing of the network, so its zeros would mislead.
+const fn is_empty_super(status: &view::Status) -> bool {
+    status.group.is_some() && status.cluster.is_none()
 }
 
 fn leader_text(status: &view::Status) -> String {
@@ -194,7 +211,13 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
 fn super_rows(group: &GroupStatus) -> Rows {
     let voters = field(&group.voters);
     let mut supers = group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters);
-    if group.voters.is_some_and(|voters| voters > 0 && view::tolerated_failures(voters, group.voters_answering) == 0) {
+    if group.voters.zip(group.voters_answering).is_some_and(|(voters, answering)| voters > 0 && answering <= voters / 2)
+    {
+        supers += "; that is no majority";
+    } else if group
+        .voters
+        .is_some_and(|voters| voters > 0 && view::tolerated_failures(voters, group.voters_answering) == 0)
+    {
         supers += "; tolerates no failure";
     }
     if group.voters_outside_rounds > 0 {

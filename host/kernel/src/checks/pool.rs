@@ -247,14 +247,10 @@ impl State {
         failures.return_round(&self.meta.settings).filter(|round| *round > self.meta.settled)
     }
 
-    /// The last round of the latest failure that the pool remembers of a member; `None` if it remembers none.
+    /// The round before the recovery of a member that [waits](Self::pool_return_round) outside the pool.
     pub fn last_failed_round(&self, member: &Member) -> Option<RoundId> {
-        let damping = member.profile.service.as_deref()?.damping?;
-        Some(if damping.failing_since.is_some() {
-            self.meta.settled
-        } else {
-            RoundId(damping.recovered.0.saturating_sub(1))
-        })
+        let damping = self.pool_return_round(member).and(member.profile.service.as_deref()?.damping)?;
+        Some(RoundId(damping.recovered.0.saturating_sub(1)))
     }
 
     /// Applies the findings of a round, of which there is one for each member, in the queue or not. `is_after_outage`:

@@ -14,7 +14,7 @@
 //! operator is asked whether the loss is real.
 
 use super::lone::Lone;
-use super::{GuardResult, Report, cause, fact};
+use super::{GuardResult, Presence, Report, cause, fact};
 use crate::base::limits::SUSPECT_LAG_DIVISOR;
 use crate::members::Member;
 use crate::{BasisPoints, Feature, RoundId, Settings, State, Term, legacy};
@@ -34,6 +34,15 @@ pub fn evaluate(report: &Report, state: &State) -> GuardResult {
             result.missing += 1;
             is_cut_off |= report.has_fact(at, fact::UNCONFIRMED);
         }
+    }
+
+    // A member with a window cannot be missing, but if it works, it shows that the loss is not general.
+    if state.meta.trusted > RoundId(0) {
+        let planned = state
+            .queued()
+            .enumerate()
+            .filter(|(_, (_, member))| member.hot.trusted_up && state.expects_failure(member));
+        planned.filter(|(at, _)| report.presence(*at) == Presence::Up).for_each(|_| result.trusted_up += 1);
     }
 
     // A slow super sends pings and reads answers late.

@@ -118,6 +118,9 @@ struct Background {
     enforces_checks: bool,
     /// The active check; `None` if there is none, or if checks are off.
     check: Option<PolicyRow>,
+    /// The time that the supers give a check, ms.
+    check_timeout_ms: u64,
+    has_service: bool,
     /// Whether the member was listed in the explained round. A follower may have taken it over since.
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
@@ -162,6 +165,8 @@ impl Background {
             returned: Cause::of_return(member, state),
             enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
             check: state.running_check().cloned(),
+            check_timeout_ms: state.meta.settings.check_timeout_ms(),
+            has_service: member.profile.service.is_some(),
             // A round whose settlement is deleted has neither facts nor sightings.
             was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
                 Some(grounds) => grounds.facts & fact::LISTED != 0,

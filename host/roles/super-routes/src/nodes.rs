@@ -66,7 +66,11 @@ pub async fn node(
             move |store| read_last_failure(&group, store, &node, round),
             |checks, _| checks,
         );
-        earlier_checks = stored.await?.body;
+        // The detail is needed most when a super is in trouble, so it comes without this check rather than not at all.
+        match stored.await {
+            Ok(read) => earlier_checks = read.body,
+            Err(problem) => tracing::warn!(%node, ?problem, "cannot read the last failed check"),
+        }
     }
 
     let detail = app.read(freshness, move |state| {

@@ -20,6 +20,7 @@ pub(crate) enum RecordsState {
     NoSpareValidator,
     NoValidators,
     LostHistory,
+    NoMajority,
     NoPolicy,
     FailingPolicy,
     TooFewConnected,
@@ -28,7 +29,8 @@ pub(crate) enum RecordsState {
 
 impl RecordsState {
     pub(crate) fn of(state: &State, health: &Health) -> Self {
-        let has_leaders_view = health.leads || health.leaders_validators.is_some();
+        let has_leaders_word = health.leaders_validators.is_some();
+        let has_leaders_view = health.leads || has_leaders_word;
         let stuck =
             health.stuck_batches.first().copied().or_else(|| overdue_batch(state).filter(|_| !has_leaders_view));
         let connected = health.leaders_validators.unwrap_or_else(|| health.connected_validators());
@@ -36,6 +38,8 @@ impl RecordsState {
 
         if state.has_lost_records() {
             Self::LostHistory
+        } else if validators > 0 && !has_leaders_word && health.lost_majority().is_some() {
+            Self::NoMajority
         } else if let Some(batch) = stuck {
             Self::Stuck { batch }
         } else if validators == 0 {
@@ -62,6 +66,7 @@ impl fmt::Display for RecordsState {
             Self::NoSpareValidator => f.write_str("tolerates no failure"),
             Self::NoValidators => f.write_str("no validators"),
             Self::LostHistory => f.write_str("lost history"),
+            Self::NoMajority => f.write_str("no majority of the supers"),
             Self::NoPolicy => f.write_str("no policy"),
             Self::FailingPolicy => f.write_str("failing policy"),
             Self::TooFewConnected => f.write_str("too few validators connected"),
@@ -103,6 +108,7 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
         RecordsState::Ok | RecordsState::NoSpareValidator | RecordsState::NoValidators => {}
         RecordsState::FailingPolicy => all.push(Stoppage::Signing),
         RecordsState::LostHistory
+        | RecordsState::NoMajority
         | RecordsState::NoPolicy
         | RecordsState::TooFewConnected
         | RecordsState::Stuck { .. } => {

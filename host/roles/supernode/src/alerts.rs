@@ -268,11 +268,13 @@ impl Alerts {
 
     fn member_facts(&self) -> BTreeMap<NodeId, MemberFacts> {
         let mut all: BTreeMap<NodeId, MemberFacts> = BTreeMap::new();
-        for (node, refusal) in self.group.read(|state| self.refused_members.to_share(state)) {
-            all.entry(node).or_default().refusal = Some(refusal);
-        }
         for (node, from) in self.followers.same_keys() {
             all.entry(node).or_default().same_key = Some(from);
+        }
+
+        let room = wire::bulletin::MEMBERS.saturating_sub(all.len());
+        for (node, refusal) in self.group.read(|state| self.refused_members.to_share(state, room)) {
+            all.entry(node).or_default().refusal = Some(refusal);
         }
         all
     }
@@ -306,6 +308,7 @@ impl Alerts {
             let large_outages = self.large_outages(state);
             let validators = ValidatorReadings {
                 streams,
+                twins: self.hub.twins(),
                 is_disk_low,
                 copies: count_copies(state),
                 audit_reports: &self.audit_reports,

@@ -14,7 +14,7 @@ use wire::bulletin::{Bulletin, Origin, Refusal, read_bulletin, write_bulletin};
 use wire::message::Malformed;
 use wire::pb;
 
-/// An older bulletin says nothing about now.
+/// An older bulletin is ignored.
 const FRESH: Duration = Duration::from_secs(10);
 
 /// What all supers know about members at one moment.

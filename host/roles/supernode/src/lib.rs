@@ -15,6 +15,7 @@
 //! The kernel makes all decisions. This crate does the I/O around it.
 #![forbid(unsafe_code)]
 
+mod addresses;
 pub mod alerts;
 pub mod bulletins;
 pub mod checks;
@@ -47,5 +48,6 @@ pub mod statements;
 #[allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "only tests use it")]
 pub mod test_cluster;
 
+pub use addresses::empty_super_advice;
 pub use part::SuperPart;
-pub use start::{CreateApi, SuperOptions, empty_super_advice, start};
+pub use start::{CreateApi, SuperOptions, start};

@@ -12,7 +12,7 @@ use kernel::base::limits::FULL_RETRY_ROUNDS;
 use kernel::members::{HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
-use wire::bulletin::{self, Refusal};
+use wire::bulletin::Refusal;
 
 /// A refused member gets this many rounds to answer at another super, before it counts as without a place.
 const PLACEMENT_ROUNDS: u64 = 3;
@@ -210,10 +210,10 @@ impl RefusedMembers {
         Some(Refusal { code: code.into(), reason, limit })
     }
 
-    /// The refusals of as many members as a bulletin holds.
-    pub(crate) fn to_share(&self, state: &State) -> Vec<(NodeId, Refusal)> {
-        let nodes: Vec<NodeId> = self.0.read().members.keys().copied().take(bulletin::MEMBERS).collect();
-        nodes.into_iter().filter_map(|node| Some((node, self.refusal(&node, state)?))).collect()
+    /// The refusals of at most `room` members.
+    pub(crate) fn to_share(&self, state: &State, room: usize) -> Vec<(NodeId, Refusal)> {
+        let nodes: Vec<NodeId> = self.0.read().members.keys().copied().collect();
+        nodes.into_iter().filter_map(|node| Some((node, self.refusal(&node, state)?))).take(room).collect()
     }
 
     fn rejection(&self, node: &NodeId, state: &State) -> Option<HelloRejection> {

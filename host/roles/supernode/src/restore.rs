@@ -17,7 +17,7 @@ use local::files::{LOG_FILE, STATE_FILE};
 use net::keys::NodeKey;
 use store::{Backup, StoppedSuper, StoreError};
 
-use crate::start::addresses::SuperAddresses;
+use crate::addresses::SuperAddresses;
 
 mod draft;
 mod error;

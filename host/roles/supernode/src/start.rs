@@ -1,6 +1,5 @@
 //! Starts a super: first its group, then the gRPC server, then its policies, and last its rounds.
 
-pub(crate) mod addresses;
 mod capacity;
 mod cluster_events;
 mod finish;
@@ -10,7 +9,6 @@ mod reserve;
 
 use std::sync::Arc;
 
-pub use addresses::empty_super_advice;
 use cluster_events::publish_cluster_events;
 use finish::Startup;
 use local::tasks::{infallible, run_until};

@@ -97,7 +97,9 @@ impl RecordsPart {
             return Some(Remark::NotStoring(why));
         }
 
-        let sync = self.sync.borrow().clone()?;
+        let Some(sync) = self.sync.borrow().clone() else {
+            return (!*self.has_no_validators.borrow()).then_some(Remark::Unconfirmed);
+        };
         if sync.mode() == SyncMode::OnRequest {
             Some(Remark::StoresNone)
         } else if sync.is_refused() {
@@ -105,7 +107,7 @@ impl RecordsPart {
         } else if !sync.stores().retention().has_budget() {
             Some(Remark::NotStoring("its disk has too little free space".into()))
         } else {
-            (!sync.is_current()).then_some(Remark::Unconfirmed)
+            (!sync.is_current() || sync.may_miss_seals()).then_some(Remark::Unconfirmed)
         }
     }
 

@@ -227,8 +227,6 @@ pub(crate) async fn order_or_find(
     }
 
     let result = part.ingress.submit(record.clone()).await.map_err(|rejection| match Problem::from(rejection) {
-        // The node has learned of its ban during the attempts.
-        problem if problem.code == Code::NoSuper => part.exclusion.borrow().clone().unwrap_or(problem),
         // An earlier attempt of this request may have reached the supers.
         problem if problem.code == Code::WrongCluster => problem.hint(other_cluster_hint(&record)),
         problem => problem,

@@ -135,6 +135,16 @@ pub const KILLED_VALIDATOR: Cause = Cause {
     },
 };
 
+pub const CLONED_VALIDATOR: Cause = Cause {
+    inject: |lab| lab.clone_validator(Fourth),
+    records: "ok",
+    machine: Some(Fourth),
+    alert: ("validators_missing", "two machines seem to use the key"),
+    also: &[],
+    clue: Some((Witness, "validator-4")),
+    cure: |lab| lab.kill_node("clone"),
+};
+
 pub const FIREWALL: Cause = Cause {
     inject: |lab| lab.block(FROM_NODES, Other),
     records: "ok",

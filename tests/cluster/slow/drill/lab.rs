@@ -174,6 +174,14 @@ impl Lab {
         self.followers.push(site);
     }
 
+    /// Starts `clone` with the key of a validator.
+    pub fn clone_validator(&mut self, role: Role) {
+        let site = Site::new(Path::new(FOLDER), "clone");
+        site.configure("validator", &self.supers.iter().map(|site| site.grpc.clone()).collect::<Vec<_>>());
+        std::fs::copy(self.site(role).folder.join("node.key"), site.folder.join("node.key")).unwrap();
+        self.start_site(&site, &[]);
+    }
+
     pub fn restart_follower(&mut self, name: &str, variables: &[(&str, &str)]) {
         self.kill_node(name);
         let site = self.follower(name).clone();

@@ -87,7 +87,7 @@ const CAUSES: [NodeCause; 7] = [
         inject: |lab| {
             lab.web.add_fault(Fault { mirror: mirror(2), client: Some(lab.ip(Other)), status: 403, path: None })
         },
-        explained: &["that of OTHER", "403"],
+        explained: &["that of OTHER", "403", "Repair what"],
         listed: "403",
         cure: |lab| lab.web.repair(mirror(2)),
     },
@@ -96,7 +96,7 @@ const CAUSES: [NodeCause; 7] = [
         inject: |lab| {
             lab.web.add_fault(Fault { mirror: mirror(3), client: None, status: 404, path: Some("/package-1.deb") })
         },
-        explained: &["404 for /package-1.deb", "failed several times"],
+        explained: &["404 for /package-1.deb", "failed several times", "repair what"],
         listed: "has failed repeatedly",
         cure: |lab| lab.web.repair(mirror(3)),
     },

@@ -266,7 +266,12 @@ fn held_text(held: &[HeldMember], total: usize) -> String {
     }
 
     let more = if total > held.len() { format!("and {} more\n", total - held.len()) } else { String::new() };
-    format!("{}{more}nothing was changed\n", columns.whole_text("no suspension or ban is paused"))
+    let effect = if total > 0 {
+        "`policy accept` would let the policy suspend or ban them, up to the guardrails' limit; "
+    } else {
+        ""
+    };
+    format!("{}{more}{effect}nothing was changed\n", columns.whole_text("no suspension or ban is paused"))
 }
 
 /// Undo the last change of a slot's policy

@@ -1,4 +1,4 @@
-//! Parses every command that a hint prints. The drill does the same for those that `explain` composes.
+//! Parses every command that a hint prints.
 
 use std::path::Path;
 
@@ -16,6 +16,21 @@ fn commands_in(source: &str) -> Vec<String> {
     commands.filter(|command| !command.contains('\n')).map(|command| command.trim_end_matches('\\').into()).collect()
 }
 
+/// The commands that the advice of `explain` composes, with all options that their functions can add.
+fn advised_commands(source: &str) -> Vec<String> {
+    const SIGNED: &str = "--config --api --owner-key --node";
+    let functions =
+        [("in_folder", "--config"), ("asking", "--config --api"), ("signed", SIGNED), ("signed_by_owner", SIGNED)];
+
+    let mut all = Vec::new();
+    for (function, options) in functions {
+        let start = format!("{function}(\"");
+        let commands = source.split(&start).skip(1).filter_map(|rest| Some(rest.split_once('"')?.0));
+        all.extend(commands.map(|command| format!("{command} {options}")));
+    }
+    all
+}
+
 /// The first word that the program would not know. A word in braces is filled in at run time.
 fn unknown_word<'a>(program: &Clap, line: &'a str) -> Option<&'a str> {
     let mut command = program;
@@ -26,7 +41,8 @@ fn unknown_word<'a>(program: &Clap, line: &'a str) -> Option<&'a str> {
             let mut names = command
                 .get_arguments()
                 .flat_map(|it| it.get_long().into_iter().chain(it.get_all_aliases().unwrap_or_default()));
-            if !option.contains('{') && !names.any(|name| name == option) {
+            // The program replaces `--json` before it parses its arguments.
+            if option != "json" && !option.contains('{') && !names.any(|name| name == option) {
                 return Some(word);
             }
         } else if command.has_subcommands() && word.contains('{') {
@@ -55,7 +71,9 @@ fn every_command_in_a_hint_exists_and_has_its_options() {
     let mut count = 0;
     let mut wrong = Vec::new();
     for file in files.filter(|file| !file.strip_prefix(&host).unwrap().to_string_lossy().contains("tests")) {
-        for line in commands_in(&std::fs::read_to_string(&file).unwrap()) {
+        let source = std::fs::read_to_string(&file).unwrap();
+        let advised = if file.ends_with("explain/advice.rs") { advised_commands(&source) } else { Vec::new() };
+        for line in commands_in(&source).into_iter().chain(advised) {
             count += 1;
             wrong.extend(unknown_word(&program, &line).map(|word| format!("{}: `{word}` in `{line}`", file.display())));
         }

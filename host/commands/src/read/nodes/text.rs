@@ -68,7 +68,7 @@ fn cause_text(node: &NodeView) -> String {
         None if standing == Standing::Warned.name() => Some("is warned".into()),
         None => None,
     };
-    let warnings = node.warnings.iter().filter(|warning| warning.adds_to_cause()).map(|warning| field(&warning.text));
+    let warnings = node.warnings.iter().filter(|warning| !warning.detail).map(|warning| field(&warning.text));
     let all: Vec<String> = cause.into_iter().chain(warnings).collect();
     if all.is_empty() { NONE.into() } else { all.join("; ") }
 }

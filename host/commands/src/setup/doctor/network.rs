@@ -135,7 +135,8 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
             Finding::problem("node", "it is not ready: a super refuses it", plain::line(refusal))
         }
         (Err(failure), None) => {
-            Finding::problem("node", format!("it is not ready: {}", failure.message), "see its log")
+            let remedy = status.own.as_ref().and_then(|own| own.refused.as_ref()).map(|refused| &*refused.hint);
+            Finding::problem("node", format!("it is not ready: {}", failure.message), remedy.unwrap_or("see its log"))
         }
     }];
     findings.extend(status.own.as_ref().and_then(assess_member));

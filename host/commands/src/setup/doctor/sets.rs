@@ -31,8 +31,8 @@ pub(super) fn check(directory: &Directory) -> Option<Finding> {
         names.join(", ")
     );
     let hint = format!(
-        "on a validator, run `pingward record watch --once --json > all.jsonl`. On a super, save `pingward validators keys > keys.json`; \
-         `pingward verify all.jsonl --keys keys.json` then names the sets that your records rely on. \
+        "on a validator, run `pingward record watch --once --json > check.jsonl`. On a super, save `pingward validators keys > check-keys.json`; \
+         `pingward verify check.jsonl --keys check-keys.json` then names the sets that your records rely on. \
          Leave those out of `{}`; for them, this warning stays",
         withdraw_command(&sets)
     );

@@ -392,7 +392,7 @@ features! {
     // Release 0.15.0
     /// An ended set of validators counts only for its [`tenure`](crate::records::tenure), and an admin can withdraw it.
     Tenures = 14,
-    /// A failed check in a window of maintenance is no evidence of a common cause, and the pool does not remember it.
+    /// In a window, a failure shows no common cause and is not remembered by the pool, and a pass counts for the guard.
     PlannedWork = 14,
     /// A member that is dropped from its list holds no URL, even if it has an owner.
     ReleasedUrls = 14,

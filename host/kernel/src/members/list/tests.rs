@@ -216,11 +216,12 @@ fn a_mirror_whose_owner_key_is_lost_starts_again_under_a_new_id() {
     let mut world = World::with_list("enforce", "ab");
     world.claim_listed("a");
     world.check_listed(3, "");
-    let earned = world.listed("a").hot.earned;
 
     let plan = world.sync(&["new http://a.org", "b http://b.org"]);
     assert_eq!([RowEffect::Dropped, RowEffect::Added].map(|effect| plan.count(effect)), [1, 1]);
     world.operate("", Operation::VerifyOwner { node: key("new"), owner: id(9) }).reply.unwrap();
+    world.check_listed(1, "");
+    let earned = world.listed("a").hot.earned;
     world.check_listed(3, "");
     assert!(world.state.is_in_pool(world.listed("new")) && world.listed("new").hot.earned > Points::ZERO);
     assert_eq!((world.listed("a").owner_key(), world.listed("a").hot.earned), (Some(id(OWNER)), earned));
@@ -271,13 +272,12 @@ fn no_operator_redirects_the_pay_of_a_claimed_member() {
 }
 
 #[test]
-fn the_server_of_a_claimed_member_goes_to_no_follower_and_no_second_owner() {
+fn the_server_of_a_claimed_member_goes_to_nobody_else_until_it_is_dropped() {
     let mut world = World::with_list("enforce", "ab");
     let twin = world.state.plan_sync("other", prepare(&rows(&["a https://a.org"]))).unwrap();
     world.operate("", Operation::ChangeList(twin.parts().remove(0).into())).reply.unwrap();
     world.claim_listed("a");
     world.join_key(7).unwrap();
-    world.sync_letters("");
 
     let approve = |url| Operation::ApproveEndpoint { node: id(7), endpoint: Endpoint::parse(url, "").ok() };
     let verify = |node| Operation::VerifyOwner { node, owner: id(9) };
@@ -285,8 +285,10 @@ fn the_server_of_a_claimed_member_goes_to_no_follower_and_no_second_owner() {
         assert_eq!(world.operate("", operation).reply, Err(Rejection::EndpointTaken { node: key("a") }));
     }
 
+    world.sync_letters("");
     assert_eq!(world.operate("", verify(key("b"))).reply, Err(Rejection::Malformed { what: DROPPED.into() }));
     world.operate("", approve("http://b.org")).reply.unwrap();
+    world.operate("", verify(key_of("other", "a"))).reply.unwrap();
 }
 
 #[test]

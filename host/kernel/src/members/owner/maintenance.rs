@@ -173,7 +173,7 @@ impl State {
         self.is_in_maintenance(member, self.round_end_ms(self.meta.settled.plus(rounds)))
     }
 
-    /// Whether a failed check of the member in the next round is planned work.
+    /// Whether a failure of the member in the next round is planned work.
     pub(crate) fn expects_failure(&self, member: &Member) -> bool {
         self.has(Feature::PlannedWork) && self.expects_maintenance(member, 1)
     }

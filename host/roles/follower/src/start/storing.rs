@@ -169,7 +169,8 @@ fn exclusion_problem(refusal: &HelloRejection) -> Option<Problem> {
         "this follower is {state}, so the supers accept no records from it ({})",
         explain_rejection(refusal).what
     );
-    Some(Problem { detail, ..problem }.hint("submit the record at another follower, or at a validator"))
+    Some(Problem { detail, ..problem }.hint("submit the record at another follower, or at a validator. If this request repeats an earlier one, first look there \
+         whether that record is sealed"))
 }
 
 /// Copies and prunes records. Returns the folder once a write has failed on its full disk, or `None` if the node drains.

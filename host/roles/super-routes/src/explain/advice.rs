@@ -75,13 +75,14 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
 
         let is_in_maintenance = background.latest.condition == Condition::Maintenance;
         let repair_service = repair(CauseKind::FailedCheck, background);
-        if has_failure(explanation)
+        if checks::has_failed(explanation)
             && !is_in_maintenance
             && all.iter().all(|advice| advice.cause != repair_service.cause)
         {
             all.push(repair_service);
         }
 
+        all.extend(partial_failure(explanation, in_folder("doctor")).filter(|_| !is_in_maintenance));
         all.extend(without_result(explanation, in_folder("doctor")));
         all.extend(way_back(explanation, background));
     }
@@ -101,9 +102,26 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
     all
 }
 
-/// Whether a failed check, at any super, keeps the member from pay or traffic.
-pub(super) fn has_failure(explanation: &Explanation) -> bool {
-    checks::has_failed(explanation) || explanation.now.warnings.iter().any(|it| it.cause == NodeWarning::LAST_FAILURE)
+/// The advice for a service that is outside the pool because it fails only some of its checks. `test` tries it.
+pub(super) fn partial_failure(explanation: &Explanation, test: Option<String>) -> Option<Advice> {
+    let now = &explanation.now;
+    let has_failure = now.warnings.iter().any(|warning| warning.cause == NodeWarning::LAST_FAILURE);
+    if !has_failure || checks::has_failed(explanation) {
+        return None;
+    }
+
+    Some(match now.pool_return_round {
+        Some(round) => {
+            let text = format!(
+                "Unless you have, repair what its latest failed check names. Then nothing more is needed: it returns in \
+                 round {round}."
+            );
+            step("recovering", text, None)
+        }
+        None => {
+            step("failed_check", "Repair what its latest failed check names. Each super must get a right reply.", test)
+        }
+    })
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
@@ -179,7 +197,9 @@ pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice
 fn repair(fault: CauseKind, background: &Background) -> Advice {
     let Background { latest: facts, is_catching_up, shares_silence, .. } = *background;
     let last = LastRound { facts, is_listed: false, is_catching_up, shares_silence };
-    let cure = if fault == CauseKind::FailedCheck && background.standing == Standing::Banned {
+    let cure = if fault == CauseKind::FailedCheck && !background.has_service {
+        "Set `service.port` in the node's config to the port of its service, and restart the node.".into()
+    } else if fault == CauseKind::FailedCheck && background.standing == Standing::Banned {
         UNCHECKED_DURING_BAN.into()
     } else {
         Cause::new(fault, None).fitted_to(last).cure

@@ -14,7 +14,7 @@ const SEARCHED_ROUNDS: usize = 4;
 /// The latest round that can have that check; `None` unless the member waits after failures.
 pub(crate) fn round_to_search(node: &NodeId, state: &State) -> Option<RoundId> {
     let member = state.members.get(node).filter(|member| !state.is_in_pool(member))?;
-    state.pool_return_round(member).and(state.last_failed_round(member))
+    state.last_failed_round(member)
 }
 
 /// The member's latest checks with a failure, up to this round. Blocks the thread.

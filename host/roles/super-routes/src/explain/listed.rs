@@ -126,8 +126,9 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
              the node's host."
         );
         all.push(step("unclaimed", text, Some("key new owner.key".into())));
+        all.push(step("unclaimed", "This prints the public key for that file.", Some("key show owner.key".into())));
 
-        let text = "Then send the public key to the operator, who verifies that file. The node needs no follower.";
+        let text = "Then send the public key to the operator, who verifies that file from a super's folder. The node needs no follower.";
         all.push(step(
             "verify",
             text,
@@ -138,11 +139,15 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
     all
 }
 
-/// The command that checks a service as the supers do. With another config, it could pass where they see a failure.
-fn check_command(url: &str, name: &str, config: &str) -> String {
+/// The command that checks a service as the supers do. With another config or time limit, it could pass where they see a failure.
+fn check_command(url: &str, name: &str, config: &str, timeout_ms: u64) -> String {
     let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
     let secret = if config.contains(PLACEHOLDER) { " --secret-file FILE" } else { "" };
-    format!("check {} --component {source} --policy-config {}{secret}", shell_word(url), shell_word(config))
+    format!(
+        "check {} --component {source} --policy-config {}{secret} --timeout {timeout_ms}ms",
+        shell_word(url),
+        shell_word(config)
+    )
 }
 
 fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
@@ -153,8 +158,11 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
     };
 
-    let try_service =
-        explanation.now.endpoint.as_ref().map(|url| check_command(url, &check.description.name, &check.config));
+    let try_service = explanation
+        .now
+        .endpoint
+        .as_ref()
+        .map(|url| check_command(url, &check.description.name, &check.config, background.check_timeout_ms));
     if let Some(cause) = &explanation.cause
         && checks::has_failed(explanation)
     {
@@ -162,6 +170,10 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
         }
         return Some(step("failed_check", cause.cure.clone(), try_service));
+    }
+
+    if let Some(advice) = advice::partial_failure(explanation, try_service.clone()) {
+        return Some(advice);
     }
 
     advice::without_result(explanation, try_service).or_else(|| match background.standing {
@@ -183,8 +195,8 @@ mod tests {
     #[test]
     fn the_command_to_try_a_service_has_the_networks_check_and_survives_a_shell() {
         assert_eq!(
-            check_command("http://[::1]", "check-http", r#"{"expect":"it's"}"#),
-            r#"check 'http://[::1]' --component builtin:check-http --policy-config '{"expect":"it'\''s"}'"#
+            check_command("http://[::1]", "check-http", r#"{"expect":"it's"}"#, 500),
+            r#"check 'http://[::1]' --component builtin:check-http --policy-config '{"expect":"it'\''s"}' --timeout 500ms"#
         );
     }
 }

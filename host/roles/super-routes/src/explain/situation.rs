@@ -53,7 +53,9 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     if background.standing == Standing::Good && facts::names_excuse(now, background) {
         text.push(format!("Meanwhile, {name} stays {standing}").into());
     } else {
-        text.push(format!("{name} is {standing}").into());
+        // The standing outlasts its ban until the node returns.
+        let verb = if word == Standing::Banned.name() && now.until_ms.is_none() { "was" } else { "is" };
+        text.push(format!("{name} {verb} {standing}").into());
     }
 
     text.extend(consequence(now, background));

@@ -43,6 +43,8 @@ pub struct Health {
     pub interval: Duration,
     /// The set of validators: the display name of each, and whether it is connected to this super.
     pub validators: Vec<(String, bool)>,
+    /// The names of those whose key two machines seem to use.
+    pub twin_validators: Vec<String>,
     /// The number of validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
     pub leaders_validators: Option<usize>,
     /// Whether this super votes, and any super has a quorum of validators.

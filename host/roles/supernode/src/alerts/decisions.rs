@@ -310,7 +310,7 @@ mod tests {
 
         let [alert] = &alerts(&state)[..] else { panic!("expected one alert") };
         assert!(alert.summary.starts_with("the reward policy daily (abababab) failed in round 7 (1970-01-01"));
-        assert!(alert.summary.ends_with("was replaced automatically: points"), "{alert:?}");
+        assert!(alert.summary.ends_with("was replaced automatically, with a fault of the kind `points`"), "{alert:?}");
         assert!(alert.hint.contains("raise guardrails.points_member"), "{alert:?}");
     }
 }

@@ -43,8 +43,11 @@ impl Health {
                 "if it is down, start it; its log says why it has stopped. If it runs, check the network: `pingward doctor` \
                  on it and on this super shows what they cannot reach. {if_lost}. `pingward cluster members` shows all"
             );
-            let alert =
-                AlertCode::SuperSilent.alert(format!("the super {name} at {} does not answer", member.address), hint);
+            let what = match &member.problem {
+                Some(problem) => format!("runs, but takes no part: {problem}"),
+                None => "does not answer".into(),
+            };
+            let alert = AlertCode::SuperSilent.alert(format!("the super {name} at {} {what}", member.address), hint);
             all.push(about_super(alert, member));
         }
 

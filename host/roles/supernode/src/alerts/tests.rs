@@ -317,6 +317,7 @@ impl Scene {
         let process = &mut self.process;
         let validators = ValidatorReadings {
             streams: process.storage.keys().copied().collect(),
+            twins: Default::default(),
             is_disk_low: process.disks.iter().filter_map(|(node, disk)| Some((*node, disk.is_low()?))).collect(),
             copies: Copies::count(&state, &process.storage, now_ms),
             audit_reports: &process.audit_reports,

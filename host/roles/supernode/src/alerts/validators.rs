@@ -19,9 +19,16 @@ const AVOIDED_AFTER: Duration = Duration::from_secs(20);
 /// What that alert is about.
 const VALIDATORS_LINK: &str = "validators";
 
+const MISSING_HINT: &str = "if they are down, start them. If they run, `pingward doctor` on them shows whether the network is \
+                            at fault. Only one that is lost for good needs `pingward validators remove NODE`; `pingward \
+                            validators list` shows all";
+const TWIN_HINT: &str = "stop the copy; `pingward validators list` shows the address of the right machine";
+
 pub(super) struct ValidatorReadings<'a> {
     /// The validators that are connected.
     pub streams: BTreeSet<NodeId>,
+    /// Those whose key two machines seem to use.
+    pub twins: BTreeSet<NodeId>,
     /// Lacks the validators for which that is unknown.
     pub is_disk_low: BTreeMap<NodeId, bool>,
     pub copies: Copies,
@@ -32,7 +39,7 @@ pub(super) struct ValidatorReadings<'a> {
 
 impl Health {
     pub(super) fn with_validators(self, state: &State, readings: &ValidatorReadings<'_>) -> Self {
-        let ValidatorReadings { streams, is_disk_low, copies, audit_reports, own_term } = readings;
+        let ValidatorReadings { streams, twins, is_disk_low, copies, audit_reports, own_term } = readings;
         let set = state.validators.set.iter();
         let low_disks = set.clone().filter(|row| is_disk_low.get(&row.node) == Some(&true));
 
@@ -43,6 +50,11 @@ impl Health {
         let unreported = checking.filter(|row| report(&row.node).is_none());
 
         Self {
+            twin_validators: set
+                .clone()
+                .filter(|row| twins.contains(&row.node))
+                .map(|row| row.display_name())
+                .collect(),
             low_disks: low_disks.map(|row| row.display_name()).collect(),
             has_unknown_disk: set.clone().any(|row| !is_disk_low.contains_key(&row.node)),
             validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
@@ -55,8 +67,9 @@ impl Health {
 
     pub(super) fn push_validator_alerts(&self, all: &mut Findings, attention: &Attention) {
         // Validators connect to all supers, but only the leader needs them.
-        let missing: Vec<&str> =
-            self.validators.iter().filter(|(_, connected)| !connected).map(|(name, _)| name.as_str()).collect();
+        let twins = &self.twin_validators;
+        let missing = self.validators.iter().filter(|(name, connected)| !connected || twins.contains(name));
+        let missing: Vec<&str> = missing.map(|(name, _)| name.as_str()).collect();
         all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
         if self.leads && !missing.is_empty() {
             let connected = self.validators.len() - missing.len();
@@ -65,15 +78,18 @@ impl Health {
                 Ordering::Equal => (1, "at_risk", "records are still signed"),
                 Ordering::Greater => (0, "safe", "records are still signed"),
             };
-            let alert = AlertCode::ValidatorsMissing.alert(
-                format!(
-                    "validators without a connection: {}; {connected} are connected, {} are needed: {effect}",
-                    missing.join(", "),
-                    self.quorum
-                ),
-                "if they are down, start them. If they run, `pingward doctor` on them shows whether the network is at fault. \
-                 Only one that is lost for good needs `pingward validators remove NODE`; `pingward validators list` shows all",
+            let (cause, hint) = match twins.first() {
+                Some(twin) => {
+                    (format!("; two machines seem to use the key of {twin}, and displace each other"), TWIN_HINT)
+                }
+                None => (String::new(), MISSING_HINT),
+            };
+            let summary = format!(
+                "validators without a connection: {}{cause}; {connected} are connected, {} are needed: {effect}",
+                missing.join(", "),
+                self.quorum
             );
+            let alert = AlertCode::ValidatorsMissing.alert(summary, hint);
             all.push(alert.graded(degree, "quorum", quorum));
         }
 
@@ -159,6 +175,7 @@ mod tests {
             let mut node = TestSuper::new(Leader::Other);
             node.health.validators = vec![("v".into(), false)];
             node.health.has_other_super_quorum = true;
+            node.health.doubted_paths.rule_out_others(AlertCode::LinkDoubted, true);
             assert!((0..3).all(|_| node.run(&[]).is_empty()));
             assert!(node.tracker.alerts()[0].summary.starts_with("no validator reaches"));
 

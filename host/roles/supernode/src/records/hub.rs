@@ -10,6 +10,7 @@ mod disk;
 mod lost_history;
 mod storage;
 mod stream;
+mod twins;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use stream::{SentState, SharedBatches, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
+use twins::Replacements;
 pub use wire::bulletin::CollectorFailure;
 use wire::records::{FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
@@ -71,6 +73,7 @@ struct Inner {
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
     /// When each validator's last message arrived. It stays when the stream ends.
     last_messages: Mutex<BTreeMap<NodeId, Instant>>,
+    replacements: Mutex<Replacements>,
     other_cluster: OtherCluster,
     bulletins: Bulletins,
 }
@@ -108,6 +111,7 @@ impl Hub {
             unsealed: Mutex::default(),
             storage: Mutex::default(),
             last_messages: Mutex::default(),
+            replacements: Mutex::default(),
             other_cluster: OtherCluster::default(),
             bulletins: Bulletins::new(node),
         };
@@ -162,6 +166,11 @@ impl Hub {
     /// The validators with a stream to this super.
     pub fn streams(&self) -> BTreeSet<NodeId> {
         self.attached().keys().copied().collect()
+    }
+
+    /// The validators whose key two machines seem to use.
+    pub(crate) fn twins(&self) -> BTreeSet<NodeId> {
+        self.inner.replacements.lock().twins(Instant::now())
     }
 
     /// When the last message arrived from each validator of the set that has sent any to this process.
@@ -234,7 +243,10 @@ impl Hub {
 
         self.inner.last_messages.lock().insert(node, Instant::now());
         self.begin_reports(node, hello);
-        self.attached().insert(node, stream);
+        let replaced = self.attached().insert(node, stream);
+        if replaced.is_some() && self.inner.replacements.lock().note(node, Instant::now()) {
+            tracing::warn!(validator = %node, "two machines seem to connect with the same key; stop one of them");
+        }
         self.inner.changed.notify_one();
 
         let welcome = ToValidator::Welcome { cluster: cluster.to_string(), lost };

@@ -21,7 +21,7 @@ use net::known_peers::KnownPeers;
 use store::{StoppedSuper, StoreError};
 
 use super::{old_folders, other_supers};
-use crate::start::addresses::SuperAddresses;
+use crate::addresses::SuperAddresses;
 
 /// Why a super cannot rejoin.
 #[derive(Debug, thiserror::Error)]

@@ -14,9 +14,9 @@ use rest::Context;
 use rest::bus::Events;
 use server::{Base, Node};
 
-use super::addresses;
 use super::replica::Replica;
 use crate::SuperPart;
+use crate::addresses;
 use crate::group::Group;
 use crate::policy_manager::{Obstacle, ProposalResult, ReloadResult, Waiting};
 use crate::rounds::main_loop::Supernode;

@@ -11,8 +11,8 @@ use local::files::STATE_FILE;
 use server::{Base, ClusterMarker};
 use store::{StatementLimits, StoppedSuper, Store, StoreError};
 
-use super::addresses::SuperAddresses;
 use super::reserve::with_reserved_space;
+use crate::addresses::SuperAddresses;
 use crate::group::{self, Disks, Group, GroupSetup, StartError, SuperConnector};
 use crate::metrics::SuperMetrics;
 

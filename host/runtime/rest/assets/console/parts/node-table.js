@@ -20,15 +20,12 @@ const labelsText = ({ labels }) => Object.entries(labels).map(([key, value]) => 
 /** A text that may be cut off. */
 const titled = (text, style) => (text ? html`<span class=${style} title=${text}>${text}</span>` : NONE);
 
-/** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
-/** The warnings that only give details of a state's cause. */
-const DETAILS = ["last_failure", "suspension", "ban", "hold", "failed_check"];
-
 function causeOf({ state_cause: stateCause, warnings = [] }) {
-  const further = warnings.filter(({ cause }) => !DETAILS.includes(cause)).map(({ text }) => text);
+  const further = warnings.filter(({ detail }) => !detail).map(({ text }) => text);
   return [stateCause, ...further].filter(Boolean).join("; ") || null;
 }
 
+/** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
 function checkCell({ check, state_cause: stateCause }) {
   const cause = withLocalTimes(stateCause);
   if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");

@@ -18,7 +18,7 @@ use crate::group::Group;
 /// The address at which others reach this super, and the other supers in its config.
 pub(crate) struct SuperAddresses {
     pub(crate) address: String,
-    pub(super) others: Vec<PeerAddress>,
+    pub(crate) others: Vec<PeerAddress>,
     /// Whether the config names this super before all others.
     is_first: bool,
 }
@@ -57,17 +57,17 @@ impl SuperAddresses {
 
     /// Whether this super, which is empty, may create a cluster. One that lost its disk must not create a second one.
     /// With `cluster.auto_join`, this waits for the other supers. See `protocol.md#identity`.
-    pub(super) async fn may_create_cluster(&self, config: &Config, key: &NodeKey) -> bool {
+    pub(crate) async fn may_create_cluster(&self, config: &Config, key: &NodeKey) -> bool {
         self.is_alone() || config.auto_join && self.is_first && others_are_empty(key, &self.others).await
     }
 
     /// Whether the config names no other super.
-    pub(super) const fn is_alone(&self) -> bool {
+    pub(crate) const fn is_alone(&self) -> bool {
         self.others.is_empty()
     }
 
     /// Logs why an empty super creates no cluster, and what to do.
-    pub(super) fn log_waiting(&self, config: &Config, node: NodeId) {
+    pub(crate) fn log_waiting(&self, config: &Config, node: NodeId) {
         let others = self.others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         tracing::warn!(cluster = config.cluster_id, others, "{}", empty_super_advice(node, &self.address));
     }
@@ -84,7 +84,7 @@ pub fn empty_super_advice(node: NodeId, address: &str) -> String {
 
 /// Warns if the config file names none of the group's other supers. If this super lost its disk, it would then create a
 /// second cluster, or wait for supers that are gone.
-pub(super) fn warn_missing_supers(group: &Group, node: NodeId, configured: &[PeerAddress]) {
+pub(crate) fn warn_missing_supers(group: &Group, node: NodeId, configured: &[PeerAddress]) {
     let mut others: Vec<Super> = group.read(|state| state.meta.seats.iter().map(|row| row.holder.clone()).collect());
     others.retain(|other| other.node != node);
     let is_named = others
