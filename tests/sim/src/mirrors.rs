@@ -66,7 +66,9 @@ impl World {
             Some(_) | None => 200,
         };
 
-        let verdict = CHECK.judge(&Reply { seed, ..Reply::http(status, path) });
+        let is_stale = matches!(self.services.fault_of(member), Some((_, ServiceFault::IsStale)));
+        let content = if is_stale { "an earlier version".into() } else { path };
+        let verdict = CHECK.judge(&Reply { seed, ..Reply::http(status, content) });
         let outcome = CheckOutcome::from_code(verdict.outcome as u8).expect("both have the codes of the WIT");
         self.count(if outcome == CheckOutcome::Passed { "checks passed" } else { "checks failed" });
         Verdict { outcome, reason: verdict.reason.code(), value: verdict.value }

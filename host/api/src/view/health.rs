@@ -469,7 +469,7 @@ mod tests {
 
     #[test]
     fn nodes_that_work_in_a_window_do_not_lower_the_verdict() {
-        let active = counts(&[(Condition::Up, 15)]);
+        let active = counts(&[(Up, 15)]);
         let pool = PoolHealth { size: 6, old: None, is_enforced: true };
         let members = MembersByActivity { active, up_in_window: 9, ..MembersByActivity::default() };
 

@@ -2,6 +2,7 @@
 //! written by the release that introduced format N, compressed with zlib, and in `expected` the responses of its API.
 
 mod level_13;
+mod level_14;
 
 use std::path::{Path, PathBuf};
 
@@ -123,8 +124,10 @@ pub fn check_format(number: u32) {
     if format.join("expected/payout.json").exists() {
         check_payout(&format, &site);
     }
-    if number == 14 {
-        level_13::check_features(&site.api);
+    match number {
+        14 => level_13::check_features(&site.api),
+        15 => level_14::check_features(&site.api),
+        _ => {}
     }
 
     let records = expected(&format, "records");

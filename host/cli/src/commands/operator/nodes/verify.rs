@@ -86,7 +86,8 @@ impl VerifyOwner {
                 let message = format!("{name} belongs to {known} already, but its host serves the key {owner}");
                 return Err(Failure::new(
                     message,
-                    "only the owner can give it to another key, with `pingward owner set`",
+                    "only the owner can give it to another key, with `pingward owner set`. If the owner key is lost, give the \
+                     row a new id, sync the list, and verify the new node",
                 ));
             }
             Some(_) => {}
