@@ -162,7 +162,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries, or is copying the leader's state."
+          summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries, takes no part in rounds, or is copying the leader's state."
           description: "Check its disk and its network. `pingward cluster members` shows whether it catches up; its key is {{ $labels.node }}."
       - alert: PingwardSuperDistant
         expr: |-

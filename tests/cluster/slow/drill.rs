@@ -66,6 +66,7 @@ mod long {
         the_quorum_is_lost_and_a_validator_is_removed: LOST_QUORUM,
         nodes_cannot_reach_the_leader: CUT_OFF_LEADER,
         mirrors_refuse_a_super: REFUSED_SUPER,
+        a_super_cannot_call_the_others: MUTE_SUPER,
         a_validator_is_cloned: CLONED_VALIDATOR,
     }
 }

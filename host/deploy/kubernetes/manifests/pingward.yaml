@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.15.0
   annotations:
-    checksum/pod: "f26914a95d595ee0d8c77f1a24bc14184dfefe4bcc9c138660b1f74cdb4971f6"
+    checksum/pod: "afbd349b51aaf436544eedb03b512c2e98da939a5b36a45b144231e8f1e7a667"
 spec:
   replicas: 3
   serviceName: pingward-super-headless

@@ -16,6 +16,7 @@ mod forgeries;
 mod history;
 mod hold;
 mod hooks;
+mod idle_supers;
 mod outages;
 mod series;
 mod supers;
@@ -36,6 +37,7 @@ pub use condition::Health;
 pub(crate) use decisions::suspect_hint;
 use forgeries::SuperForgeries;
 use history::HistoryWatch;
+use idle_supers::IdleSupers;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::decide::Slot;
 use kernel::{NodeId, RoundId, State};
@@ -129,6 +131,7 @@ struct AlertState {
     firing: AlertTracker,
     checks: CheckWatch,
     outages: OutageWatch,
+    idle_supers: IdleSupers,
 }
 
 impl Alerts {
@@ -153,6 +156,7 @@ impl Alerts {
             firing: AlertTracker::default(),
             checks: CheckWatch::default(),
             outages: OutageWatch::default(),
+            idle_supers: IdleSupers::default(),
         };
         let other_cluster = hub.other_cluster().clone();
         let history = HistoryWatch::new(Arc::clone(&store));
@@ -302,10 +306,13 @@ impl Alerts {
         let is_disk_low = self.hub.is_disk_low_by_validator();
         let now_ms = self.group.now_ms();
         let causes = self.suspect_causes();
+        let fresh = self.hub.bulletins().fresh();
 
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let large_outages = self.large_outages(state);
+            let idle_supers =
+                self.lock().idle_supers.update(state, |node| fresh.get(node).is_some_and(|it| it.can_lead));
             let validators = ValidatorReadings {
                 streams,
                 twins: self.hub.twins(),
@@ -319,6 +326,7 @@ impl Alerts {
                 settled_ago,
                 other_cluster: self.other_cluster.alert(state),
                 large_outages,
+                idle_supers,
                 refused_members: self.refused_members.alert(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
@@ -327,10 +335,9 @@ impl Alerts {
         });
 
         let is_voter = members.iter().any(|member| member.key == self.node && member.voter);
-        let bulletins = self.hub.bulletins();
         Health {
-            has_other_super_quorum: is_voter && bulletins.fresh().values().any(|it| it.quorum_for_ms.is_some()),
-            leaders_validators: bulletins.of_other_leader().map(|leader| leader.validators.len()),
+            has_other_super_quorum: is_voter && fresh.values().any(|it| it.quorum_for_ms.is_some()),
+            leaders_validators: self.hub.bulletins().of_other_leader().map(|leader| leader.validators.len()),
             hooks: self.hooks.iter().flat_map(Sink::hook_states).collect(),
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),

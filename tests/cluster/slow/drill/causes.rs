@@ -54,6 +54,16 @@ pub const CUT_LINK: Cause = Cause {
     cure: Lab::unblock,
 };
 
+pub const MUTE_SUPER: Cause = Cause {
+    inject: |lab| [Leader, Witness].into_iter().for_each(|to| lab.block(&format!("from {}", lab.ip(Other)), to)),
+    records: "ok",
+    machine: Some(Other),
+    alert: ("super_behind", "OTHER answers, but takes no part in rounds"),
+    also: &[],
+    clue: Some((Other, "LEADER cannot be reached")),
+    cure: Lab::unblock,
+};
+
 pub const WRONG_CLOCK: Cause = Cause {
     inject: |lab| {
         lab.restart(Other, &[("LD_PRELOAD", FAKETIME), ("FAKETIME", "+5m"), ("FAKETIME_DONT_FAKE_MONOTONIC", "1")]);

@@ -1,5 +1,6 @@
 //! The cluster's condition at one moment, and the problems that it shows.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
@@ -27,6 +28,8 @@ use crate::refused_members::SilentFollowers;
 pub struct Health {
     /// The supers of the group.
     pub members: Vec<Member>,
+    /// The supers whose reports are missing although they could take part, and whether that has lasted.
+    pub idle_supers: BTreeMap<NodeId, bool>,
     pub distant_member: Option<DistantMember>,
     /// Whether this process knows its round trip to each other voter.
     pub has_measured_voters: bool,

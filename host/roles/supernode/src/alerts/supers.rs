@@ -21,7 +21,8 @@ impl Health {
             let is_judged = reachable.is_some_and(|answers| answers || !member.diverged);
             all.note_node(AlertCode::SuperSilent, replica, member.display_name(), is_judged);
             let has_lag = *reachable == Some(true) && known_lag(member).is_some();
-            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), has_lag);
+            let can_tell = has_lag && !self.idle_supers.contains_key(&member.key);
+            all.note_node(AlertCode::SuperBehind, replica, member.display_name(), can_tell);
         }
 
         for member in self.members.iter().filter(|member| member.reachable == Some(false) && !member.diverged) {
@@ -60,6 +61,16 @@ impl Health {
                         member.address
                     ),
                     "check its log, its disk and its network; `pingward cluster members` shows whether it catches up",
+                );
+                all.push(about_super(alert, member));
+            } else if self.idle_supers.get(&member.key) == Some(&true) {
+                let alert = AlertCode::SuperBehind.alert(
+                    format!(
+                        "the super {} at {} answers, but takes no part in rounds",
+                        member.display_name(),
+                        member.address
+                    ),
+                    "`pingward doctor` on it shows whether it reaches the leader. Also check its log and its load",
                 );
                 all.push(about_super(alert, member));
             }

@@ -73,10 +73,12 @@ impl Health {
         all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
         if self.leads && !missing.is_empty() {
             let connected = self.validators.len() - missing.len();
+            let with_quorum =
+                if self.stuck_batches.is_empty() { "records are still signed" } else { "but records wait" };
             let (degree, quorum, effect) = match connected.cmp(&self.quorum) {
                 Ordering::Less => (2, "lost", "no record is signed"),
-                Ordering::Equal => (1, "at_risk", "records are still signed"),
-                Ordering::Greater => (0, "safe", "records are still signed"),
+                Ordering::Equal => (1, "at_risk", with_quorum),
+                Ordering::Greater => (0, "safe", with_quorum),
             };
             let (cause, hint) = match twins.first() {
                 Some(twin) => {
