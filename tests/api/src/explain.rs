@@ -109,14 +109,17 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     assert_eq!(fresh["reliability"]["with_bans"], days["total"]);
     let lasting = [
         "follower-1 was connected, but did not answer.",
-        "follower-1 is banned: \"missed\".",
+        " banned: \"missed\".",
         "super-1 sent a ping and got no answer in time.",
         "Its last answer was in round 2, 2 rounds earlier.",
         "with the config {\"level\":3}.",
         "The standing changed automatically from warned to banned through round 9.",
     ];
     assert_says(&fresh, &lasting);
-    assert_says(&fresh, &["1 warned (follower-2).", "The ban ends after round 9", "pingward object"]);
+    assert_says(
+        &fresh,
+        &["follower-1 is banned", "1 warned (follower-2).", "The ban ends after round 9", "pingward object"],
+    );
 
     for _ in 0..20 {
         rig.settle(&[3]).await;
@@ -131,7 +134,7 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
     }
     assert_says(&old, &lasting);
     assert_eq!((&old["last_incident"]["round"], causes(&old)), (&json!(4), vec!["no_answer", "banned"]));
-    assert_says(&old, &["Other nodes in this round: 1 warned.", "The ban is over."]);
+    assert_says(&old, &["Other nodes in this round: 1 warned.", "follower-1 was banned", "The ban is over."]);
 }
 
 #[tokio::test]

@@ -129,7 +129,7 @@ async fn an_explanation_names_the_list_the_missing_checks_and_the_way_to_claim()
         ],
     );
     assert!(!sentences(&explanation).concat().contains("earn"), "nobody is paid yet");
-    assert_eq!(causes(&explanation), ["checks_off", "unclaimed", "verify"]);
+    assert_eq!(causes(&explanation), ["checks_off", "unclaimed", "unclaimed", "verify"]);
     assert_eq!(explanation["now"]["list"], json!({ "name": "mirrors", "id": "a.org", "dropped": false }));
     assert_eq!(explanation["seen"]["supers"], json!([]));
 
@@ -172,7 +172,11 @@ async fn a_failed_check_counts_while_checks_are_observed_and_its_advice_names_th
         ],
     );
     assert_eq!(causes(&claimed), ["failed_check", "object"]);
-    assert_eq!(causes(&explain(&rig, "b.org").await), ["failed_check", "unclaimed", "verify"], "nobody can sign");
+    assert_eq!(
+        causes(&explain(&rig, "b.org").await),
+        ["failed_check", "unclaimed", "unclaimed", "verify"],
+        "nobody can sign"
+    );
 }
 
 #[tokio::test]

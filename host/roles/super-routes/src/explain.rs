@@ -121,6 +121,8 @@ struct Background {
     /// The time that the supers give a check, ms.
     check_timeout_ms: u64,
     has_service: bool,
+    /// Whether the member is absent, and a node with its name has joined since.
+    has_namesake: bool,
     /// Whether the member was listed in the explained round. A follower may have taken it over since.
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
@@ -167,6 +169,7 @@ impl Background {
             check: state.running_check().cloned(),
             check_timeout_ms: state.meta.settings.check_timeout_ms(),
             has_service: member.profile.service.is_some(),
+            has_namesake: member.hot.queue_state.is_out() && has_later_namesake(member, state),
             // A round whose settlement is deleted has neither facts nor sightings.
             was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
                 Some(grounds) => grounds.facts & fact::LISTED != 0,
@@ -316,6 +319,16 @@ pub fn explain(
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
+}
+
+fn has_later_namesake(member: &Member, state: &State) -> bool {
+    let name = &member.profile.name;
+    !name.is_empty()
+        && state.members.values().any(|other| {
+            other.profile.name == *name
+                && other.profile.joined >= member.hot.last_up
+                && other.profile.number > member.profile.number
+        })
 }
 
 /// Whether an excuse keeps the next rounds from being misses. An outlook knows only the guard and maintenance, and a

@@ -85,6 +85,9 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.extend(partial_failure(explanation, in_folder("doctor")).filter(|_| !is_in_maintenance));
         all.extend(without_result(explanation, in_folder("doctor")));
         all.extend(way_back(explanation, background));
+        if all.iter().any(|advice| advice.command == in_folder("run")) {
+            all.push(if_running(background));
+        }
     }
 
     all.extend(objections(explanation, background.standing));
@@ -122,6 +125,16 @@ pub(super) fn partial_failure(explanation: &Explanation, test: Option<String>) -
             step("failed_check", "Repair what its latest failed check names. Each super must get a right reply.", test)
         }
     })
+}
+
+/// The supers cannot tell a stopped node from one that runs with a wrong config, or with a new key.
+fn if_running(background: &Background) -> Advice {
+    if background.has_namesake {
+        let text = "A later node has the same name. If that is this one, it has lost its key: put its old `node.key` back, \
+                    and restart it. The points stay with the old key.";
+        return step("left", text, None);
+    }
+    step("left", "If it runs already, find out what keeps it from the supers.", in_folder("doctor"))
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.

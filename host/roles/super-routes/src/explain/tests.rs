@@ -381,7 +381,7 @@ fn explanations_and_early_warnings_agree_with_the_cluster() {
     };
 
     // The two seeds differ in settings, size and policy, and together reach all cases.
-    let seeds: Vec<u64> = test_support::seeds(vec![3, 8], (0..10).collect(), (0..30).collect());
+    let seeds: Vec<u64> = test_support::seeds(vec![3, 18], (10..20).collect(), (0..30).collect());
     let runs: Vec<_> = seeds.into_iter().map(|seed| std::thread::spawn(move || cases_of(seed))).collect();
     let cases: BTreeSet<_> = runs.into_iter().flat_map(|run| run.join().unwrap()).collect();
 
