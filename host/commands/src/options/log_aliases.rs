@@ -31,7 +31,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("node::roles::supernode", "supernode::rounds::main_loop"),
     ("node::server", "server"),
     ("node::server::addresses", "net::addresses"),
-    ("node::server::addresses", "supernode::start::addresses"),
+    ("node::server::addresses", "supernode::addresses"),
     ("node::server::bootstrap", "bootstrap::start"),
     ("node::server::cluster_events", "supernode::start::cluster_events"),
     ("node::server::follower", "follower::start"),
@@ -51,6 +51,7 @@ const ALIASES: &[(&str, &str)] = &[
     ("supernode::routes", "routes"),
     ("supernode::routes::backup", "routes::cluster::backup"),
     ("supernode::routes::payouts", "routes::points::payouts"),
+    ("supernode::start::addresses", "supernode::addresses"),
     ("validator::signer::judge", "validator::signer::evaluate"),
 ];
 

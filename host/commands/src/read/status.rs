@@ -62,8 +62,7 @@ impl Status {
         let api = self.source.node_api()?;
         let status = api.get("/v1/status").await?;
         let output = self.source.output;
-        let decoded: view::Status = decode(&status)?;
-        if output.output == Format::Table && decoded.group.is_some() && !is_empty_super(&decoded) {
+        if output.output == Format::Table && knows_network(&decode(&status)?) {
             let Network { opening, pay } = Network::read(&api).await;
             return output.show(&status, |status| fitted_text(&opening, status_rows(status, &pay), fits_screen));
         }
@@ -116,7 +115,7 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
         rows.extend(alert_rows(&validator.alerts));
     }
     match &status.group {
-        Some(group) if is_empty_super(status) => {
+        Some(group) if !knows_network(status) => {
             rows.push(("waiting", "this super is empty, and belongs to no cluster yet".into()));
             rows.push(("hint", EMPTY_SUPER_HINT.into()));
             rows.extend(alert_rows(&group.alerts));
@@ -151,9 +150,9 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
     rows
 }
 
-/// Such a super knows nothing of the network, so its zeros would mislead.
-const fn is_empty_super(status: &view::Status) -> bool {
-    status.group.is_some() && status.cluster.is_none()
+/// Only a super does, and not while it is empty: its zeros would mislead.
+const fn knows_network(status: &view::Status) -> bool {
+    status.group.is_some() && status.cluster.is_some()
 }
 
 fn leader_text(status: &view::Status) -> String {
@@ -479,6 +478,7 @@ signing policy  -",
     fn a_super_of_an_earlier_release_has_no_row_for_history() {
         let mut status = json!(view::Status { group: Some(GroupStatus::default()), ..view::Status::default() });
         status["role"] = json!("super");
+        status["cluster"] = json!("ab".repeat(16));
         assert!(status.as_object_mut().unwrap().remove("history").is_some());
         let text = super::status_text(&decode(&status).unwrap());
         assert!(text.contains("followers") && !text.contains("history"), "{text}");

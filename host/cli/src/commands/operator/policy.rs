@@ -449,7 +449,10 @@ ban: staged policy cc: approved by alice, bob
         let text = list_text(&answer);
         assert!(text.contains("\nban   failed  "), "{text}");
         assert!(text.contains("the ban policy loop (bb) failed in round 8 (1970-01-01"), "{text}");
-        assert!(text.contains("was replaced automatically: fuel: it never ends\n"), "{text}");
+        assert!(
+            text.contains("was replaced automatically, with a fault of the kind `fuel`: it never ends\n"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -65,7 +65,7 @@ struct Inner {
     changed: Notify,
     /// Lock this last, after the streams and the state.
     collectors: Mutex<Collectors>,
-    /// A batch stays stuck until it is sealed, also if its collectors start anew, or another super leads.
+    /// A batch stays stuck until it is sealed, also if its collectors start again, or another super leads.
     stuck: Mutex<BTreeSet<u64>>,
     /// Why the last collector of each unsealed batch failed.
     unsealed: Mutex<BTreeMap<u64, CollectorFailure>>,
