@@ -175,10 +175,12 @@ impl NetworkHealth {
         stoppages: &[Stoppage],
     ) -> Self {
         let MembersByActivity { mut active, inactive, up_in_window } = *members;
-        // The pool lacks a member with a window even while it works, so the verdict leaves it out too.
-        active.up -= up_in_window;
-        active.maintenance += up_in_window;
         let enforced_pool = pool.filter(|pool| pool.is_enforced);
+        // The pool lacks a member with a window even while it works, so a verdict on the pool leaves it out too.
+        if enforced_pool.is_some() {
+            active.up -= up_in_window;
+            active.maintenance += up_in_window;
+        }
 
         let (state, text, caveat) = if let Some(trouble) = trouble {
             let were = if active.up == 1 { "was" } else { "were" };
@@ -475,5 +477,10 @@ mod tests {
 
         let health = NetworkHealth::of(&members, Some(pool), None, false, &[]);
         assert_eq!((health.state, health.active.up), (HealthState::Healthy, 15), "{}", health.text);
+
+        let active = counts(&[(Up, 2), (Down, 2)]);
+        let members = MembersByActivity { active, up_in_window: 1, ..MembersByActivity::default() };
+        let without_pool = NetworkHealth::of(&members, None, None, false, &[]);
+        assert_eq!(without_pool.text, "The network is degraded: 2 of 4 nodes are up.");
     }
 }
