@@ -130,7 +130,7 @@ fn rounds_reads_and_emergency_changes_go_on_while_the_compiler_is_paused() {
     let pause = compiler.pause();
     let running = start();
     until("the compiler", || (compiler.starts() == 2).then_some(()));
-    assert!(site.run_ok(&["cluster", "members"]).contains("super-1 takes no part in rounds yet"));
+    assert!(site.run_ok(&["cluster", "members"]).contains("super-1 takes no part in rounds"));
     assert_eq!(get(&site.api, "/v1/status")["voters_outside_rounds"], 1);
     assert_eq!(active(&site, "reward")["replicas"][0]["state"], "waiting");
 

@@ -180,17 +180,15 @@ fn prepare_for(shell: &mut Shell, line: &str) {
     if line.starts_with("pingward cluster confirm-restore --dry-run") {
         until("the restored super", || (shell.run_line(line).0 == 0).then_some(()));
     }
+    if line.starts_with("pingward validators list") {
+        until("all validators to connect", || {
+            let list = shell.json("pingward validators list");
+            list["validators"].as_array().unwrap().iter().all(|validator| validator["connected"] == true).then_some(())
+        });
+    }
     if line.starts_with("pingward record submit") {
         until("the follower to know all validators", || {
-            let status = shell.json("pingward status --api http://127.0.0.1:8081");
-            let list = shell.json("pingward validators list");
-            let connected = list["validators"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .filter(|validator| validator["connected"] == true)
-                .count();
-            (status["set_version"] == 4 && connected == 4).then_some(())
+            (shell.json("pingward status --api http://127.0.0.1:8081")["set_version"] == 4).then_some(())
         });
     }
     if line.starts_with("pingward statement get") {

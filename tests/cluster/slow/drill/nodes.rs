@@ -200,7 +200,9 @@ fn is_cured(lab: &Lab, name: &str) -> Result<()> {
             now.state,
             now.warnings
         );
-        let is_repair = advice.iter().any(|it| ["failed_check", "no_connection", "maintenance"].contains(&&*it.cause));
+        // The followers of the lab have no service, so the advice to name one stays.
+        let repairs = if now.list.is_some() { ["failed_check", "maintenance"] } else { ["no_connection", "left"] };
+        let is_repair = advice.iter().any(|it| repairs.contains(&&*it.cause));
         ensure!(!is_repair, "{name} is still told to repair: {advice:?}");
     }
     Ok(())
