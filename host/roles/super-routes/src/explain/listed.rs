@@ -139,8 +139,6 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
     all
 }
 
-const WRONG_URL: &str = "If the scheme, port or path of its URL is wrong, ask the operator to correct the list.";
-
 /// The command that checks a service as the supers do. With another config or time limit, it could pass where they see a failure.
 fn check_command(url: &str, name: &str, config: &str, timeout_ms: u64) -> String {
     let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
@@ -171,7 +169,7 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
         }
-        return Some(step("failed_check", format!("{} {WRONG_URL}", cause.cure), try_service));
+        return Some(step("failed_check", cause.cure.clone(), try_service));
     }
 
     if let Some(advice) = advice::partial_failure(explanation, try_service.clone()) {
