@@ -62,6 +62,9 @@ typedef struct {
 #define PW_RESPONSE_US "member.response-us" // the round trip, or the duration of a listed member's check; 0 = none
 #define PW_OWNER "member.owner"             // the same number for members with the same owner key; 0 = none
 #define PW_AWAY_MS "member.away-ms"         // the time for which it was switched off since it first joined
+// The length of the last ban by a policy that the member has served, and when it returned from that ban; 0 = none.
+#define PW_LAST_BAN_MS "member.last-ban-ms"
+#define PW_LAST_BAN_END_MS "member.last-ban-end-ms"
 // 1 if the label has one of the values, such as "NZ,AU". With several lists between semicolons, bit N answers list N.
 #define PW_HAS_LABEL(key, values) pw_text("label.%s=%s", key, values)
 // The same number for members with the same value of the label; 0 = none.

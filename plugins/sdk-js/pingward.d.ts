@@ -35,6 +35,10 @@ export const Extra: Readonly<{
   OWNER: 'member.owner';
   /** The time for which the member was switched off since it first joined. */
   AWAY_MS: 'member.away-ms';
+  /** The length of the last ban by a policy that the member has served; 0 = none. */
+  LAST_BAN_MS: 'member.last-ban-ms';
+  /** When the member returned from that ban, since 1970; 0 = none. */
+  LAST_BAN_END_MS: 'member.last-ban-end-ms';
   /** 1 if the label has one of the values, such as `NZ,AU`. With several lists between semicolons, bit N answers list N. */
   hasLabel(key: string, values: string): string;
   /** The same number for members with the same value of the label; 0 = none. */

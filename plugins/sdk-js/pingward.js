@@ -70,6 +70,8 @@ export const Extra = Object.freeze({
   RESPONSE_US: 'member.response-us',
   OWNER: 'member.owner',
   AWAY_MS: 'member.away-ms',
+  LAST_BAN_MS: 'member.last-ban-ms',
+  LAST_BAN_END_MS: 'member.last-ban-end-ms',
   hasLabel: (key, values) => `label.${key}=${values}`,
   sameLabel: (key) => `label.${key}`,
   number: (key) => `number.${key}`,

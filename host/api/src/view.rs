@@ -137,7 +137,9 @@ pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
-pub use shadow::{DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView};
+pub use shadow::{
+    DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView, WorstStandingView,
+};
 pub use staging::{DryRunView, PolicyWarnings, Rehearsed, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};

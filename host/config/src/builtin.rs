@@ -56,7 +56,7 @@ macro_rules! builtin {
 }
 
 /// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
-pub static ALL: [Builtin; 23] = [
+pub static ALL: [Builtin; 24] = [
     REWARD,
     builtin!(Reward, "reward-table"),
     builtin!(Reward, "tor-flags"),
@@ -73,6 +73,7 @@ pub static ALL: [Builtin; 23] = [
     builtin!(Ban, "storj-online"),
     builtin!(Ban, "oxen-credit"),
     builtin!(Ban, "lido-csm"),
+    builtin!(Ban, "fail2ban-repeat"),
     builtin!(Ban, "rpc-ban"),
     SIGNING,
     builtin!(Signing, "sign-quota"),

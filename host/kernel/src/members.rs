@@ -20,6 +20,7 @@ use crate::members::reliability::Tally;
 use crate::operator::maintenance::OperatorWindow;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
+use crate::settlement::ban::LastBan;
 use crate::{
     Amount, Claimed, Digest, Feature, FeatureLevel, Ip, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
     RoundId, Standing,
@@ -175,6 +176,9 @@ pub struct Profile {
     /// The maintenance that operators have declared; `None` if there is none.
     #[n(25)]
     pub operator_windows: Option<Vec<OperatorWindow>>,
+    /// `None` until it returns from a policy's ban at feature level 14, and after an operator has lifted a standing.
+    #[n(26)]
+    pub last_ban: Option<LastBan>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.

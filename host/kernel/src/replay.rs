@@ -22,3 +22,4 @@ pub mod outlook;
 pub mod rehearsal;
 pub mod shadow;
 pub mod simulation;
+pub mod worst;

@@ -333,7 +333,8 @@ impl State {
             let answered_ms = objection.and_then(|objection| objection.answer.as_mut()).map(|it| &mut it.time_ms);
             let mut has_changed = profile.outages.as_mut().is_some_and(|outages| outages.rewind(to_ms));
             let times = profile.goodbyes.iter_mut().chain(answered_ms).chain(&mut profile.restriction_changed_ms);
-            for time_ms in times.chain([&mut profile.joined_ms]) {
+            let returned_ms = profile.last_ban.as_mut().map(|ban| &mut ban.end_ms);
+            for time_ms in times.chain(returned_ms).chain([&mut profile.joined_ms]) {
                 has_changed |= *time_ms > to_ms;
                 *time_ms = to_ms.min(*time_ms);
             }

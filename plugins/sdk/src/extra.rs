@@ -90,3 +90,9 @@ impl Values<'_> {
         self.0.get(row.index).copied().filter(|value| *value != NO_NUMBER)
     }
 }
+
+/// The length of the last ban by a policy that the member has served, in ms; 0 = none. The end of a ban clears the
+/// member's memory, but not this.
+pub const LAST_BAN_MS: &str = "member.last-ban-ms";
+/// When the member returned from that ban, in ms since 1970; 0 = none.
+pub const LAST_BAN_END_MS: &str = "member.last-ban-end-ms";

@@ -110,7 +110,7 @@ impl Cluster {
     }
 
     /// Runs a round. Each letter is a member: `+` up, `-` down, `?` unknown, `m` down during declared maintenance.
-    /// A member on probation (set by the test after a ban) stays there unless the policy suspends or bans it.
+    /// A member on probation (after [`Cluster::end_ban`]) stays there unless the policy suspends or bans it.
     ///
     /// # Errors
     /// The policy's error.
@@ -157,6 +157,33 @@ impl Cluster {
     pub fn set_column(&mut self, name: &str, values: &[i64]) {
         self.members.extra.retain(|column| column.name != name);
         self.members.extra.push(types::Column { name: name.into(), values: values.into() });
+    }
+
+    /// Lets a member return from a ban as the host does: on probation, without strikes, and with cleared memory.
+    ///
+    /// Call it after the round that banned the member. The columns [`extra::LAST_BAN_MS`] and [`extra::LAST_BAN_END_MS`]
+    /// then describe that ban. For any other member, it acts like the end of an operator's ban, which sets no column.
+    ///
+    /// # Panics
+    /// There is no member with this index.
+    #[inline]
+    #[allow(clippy::indexing_slicing, reason = "a test names members that exist")]
+    pub fn end_ban(&mut self, member: usize) {
+        if self.standing(member) == Standing::Banned {
+            let length_ms = u64::from(self.until[member].max(1)).saturating_mul(self.round.interval_ms);
+            for (name, ms) in [(extra::LAST_BAN_MS, length_ms), (extra::LAST_BAN_END_MS, self.round.now_ms)] {
+                let column = self.members.extra.iter().find(|column| column.name == name);
+                let mut values = column.map_or_else(|| vec![0; self.until.len()], |column| column.values.clone());
+                values[member] = i64::try_from(ms).unwrap_or(i64::MAX);
+                self.set_column(name, &values);
+            }
+        }
+
+        self.members.standing[member] = Standing::Probation.code();
+        self.members.strikes[member] = 0;
+        self.until[member] = 0;
+        let bytes = self.memory.len() / self.until.len();
+        self.memory[member * bytes..(member + 1) * bytes].fill(0);
     }
 
     fn inputs<P: Policy>(&self, config: &str) -> Result<types::Members, String> {

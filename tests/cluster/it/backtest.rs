@@ -40,6 +40,8 @@ fn a_trace_gives_the_same_report_with_any_number_of_threads() {
     assert_eq!(strict["without_guard"]["bans"]["back_soon"], 4);
     let changed = &strict["with_guard"]["changes"]["nodes"][0];
     assert_eq!((&changed["node"], &changed["change"]), (&json!("<script>"), &json!("newly_excluded")));
+    assert_eq!((&changed["worst"]["standing"], &changed["worst"]["side"]), (&json!("banned"), &json!("candidate")));
+    assert!(changed["worst"]["reason"].as_str().unwrap().starts_with("banned for 2 rounds"), "{changed}");
     assert_eq!((&failing["rollback_round"], &failing["changes"]), (&json!(3), &Value::Null));
     let (_, error) = run_err(folder, &["policy", "backtest", STRICT, "--trace", "t.csv", "--html", "t.csv"]);
     assert!(error.contains("is not the report of a backtest"), "{error}");

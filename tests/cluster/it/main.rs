@@ -52,6 +52,7 @@ mod owners;
 mod page;
 mod paid_once;
 mod policies;
+mod policy_previews;
 mod profile;
 mod quota;
 mod readers;

@@ -382,7 +382,7 @@ codes! {
     SameKey "same_key" 409 "two machines use one key",
         "another machine is connected with the same key, and answers", "stop one of the two, or give it its own key";
     Full "full" 503 "the cluster is full",
-        "the queue, the member table or the network group is at capacity", "retry later, or raise the limit";
+        "the queue, the member table or the network group is at capacity", "raise the limit with `pingward cluster set`, or wait until nodes have left";
     SlowDown "slow_down" 429 "too many requests in one round",
         "the limit of joins, or of this key's signed requests, in this round is reached; the request had no effect",
         "retry after the next round; send a signed request unchanged";

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kernel::base::format::abridged_list;
 use kernel::base::plain;
 use kernel::policies::PolicyRow;
 use kernel::policies::decide::{Description, Slot};
@@ -142,6 +143,30 @@ impl<'a> From<&'a PolicyRow> for PolicyParts<'a> {
 }
 
 impl PolicyParts<'_> {
+    /// Names the keys of this config that change because `new` leaves them out; `None` if there are none.
+    pub fn reset_keys_note(self, new: PolicyParts<'_>, interval_ms: u64) -> Option<String> {
+        if self.description.name != new.description.name {
+            return None;
+        }
+
+        let before: Map<String, Value> = serde_json::from_str(self.config).unwrap_or_default();
+        let written: Map<String, Value> = serde_json::from_str(new.config).unwrap_or_default();
+        let defaults = Config::of(new, interval_ms).values;
+        let mut reset = Vec::new();
+        for (key, value) in &before {
+            if !written.contains_key(key) && defaults.get(key) != Some(value) {
+                reset.push(format!("`{}`", plain::shortened(key, VALUE_BYTES)));
+            }
+        }
+
+        let keys = abridged_list(&reset);
+        match reset.len() {
+            0 => None,
+            1 => Some(format!("the config leaves out {keys}, so that key returns to its default")),
+            _ => Some(format!("the config leaves out {keys}, so these keys return to their defaults")),
+        }
+    }
+
     fn component_text(self) -> String {
         let Description { name, version, .. } = self.description;
         let digest = self.component.to_string();

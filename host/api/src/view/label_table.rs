@@ -125,7 +125,12 @@ impl LabelsSet {
             skipped: SkippedRows::all_of(&plan.skipped, |skip| skip.code()),
             refused: plan.is_refused,
             number_labels: plan.number_keys.iter().cloned().collect(),
-            notes: plan.notes.iter().map(ToString::to_string).collect(),
+            notes: plan
+                .notes
+                .iter()
+                .map(ToString::to_string)
+                .chain(state.values_lost_by_changes(&plan.changes).map(|lost| lost.to_string()))
+                .collect(),
             ..Self::default()
         }
     }

@@ -294,7 +294,10 @@ impl FailureView {
     /// Describes a failure. The message comes from `rounds`.
     pub fn of(slot: Slot, failure: &PolicyFailure, rounds: &[RoundRecord]) -> Self {
         let message = if slot == Slot::Signing {
-            Some("a record was refused with `policy_fault`; the validators' logs have the fault".into())
+            Some(
+                "a record was refused with `policy_fault`; `pingward policy stage signing --dry-run` shows the fault"
+                    .into(),
+            )
         } else {
             stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
         };

@@ -1,12 +1,14 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
 use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
+use kernel::replay::worst::{Side, WorstStanding, severity};
 use kernel::{Digest, NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -64,7 +66,7 @@ pub struct ShadowView {
     pub late: bool,
     /// Whether the simulation waits for a policy that this super has not prepared.
     pub waits: bool,
-    /// Members whose points or standing differed, at most 1,000. Members whose standing still differs come first.
+    /// Members whose points or standing differed, at most 1,000. Those with the worst standings come first.
     pub members: Vec<DiffersView>,
     /// The last rounds, oldest first.
     pub recent: Vec<ShadowRound>,
@@ -115,6 +117,8 @@ pub struct DiffersView {
     pub shadow_standing: Option<Cow<'static, str>>,
     /// Reason for the simulated standing.
     pub shadow_reason: Option<String>,
+    /// The worst standing that differed, even if the member has recovered; null if only its points differed.
+    pub worst: Option<WorstStandingView>,
     /// Points that the member got since the first difference.
     pub points: i64,
     /// Points that the member would have got in the simulation since the first difference.
@@ -124,6 +128,39 @@ pub struct DiffersView {
     #[serde(default)]
     #[schema(required = true)]
     pub unseen_rounds: u64,
+}
+
+/// A standing that a member had under only one of two policies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct WorstStandingView {
+    /// The standing. A ban that a listed member serves as a suspension is `banned`.
+    pub standing: Cow<'static, str>,
+    /// `candidate` if it had this standing under the simulated policy, `baseline` if under the other one.
+    pub side: Cow<'static, str>,
+    /// The first round that it ended with this standing.
+    pub round: u64,
+    /// Reason for the standing; null if there is none.
+    pub reason: Option<String>,
+}
+
+impl From<&WorstStanding> for WorstStandingView {
+    fn from(worst: &WorstStanding) -> Self {
+        Self {
+            standing: worst.standing.name().into(),
+            side: worst.side.name().into(),
+            round: worst.round.0,
+            reason: non_empty(&worst.reason),
+        }
+    }
+}
+
+impl WorstStandingView {
+    /// Such as `banned by the candidate in round 7: too many misses`. `sides` names the baseline and the candidate.
+    pub fn text(&self, [baseline, candidate]: [&str; 2]) -> String {
+        let side = if self.side == Side::Candidate.name() { candidate } else { baseline };
+        let reason = self.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        format!("{} {side} in round {}{reason}", self.standing, self.round)
+    }
 }
 
 /// The differences in one round.
@@ -165,7 +202,8 @@ impl ShadowView {
         let mut members: Vec<(&NodeId, &MemberDifference)> = tally.members.iter().collect();
         members.sort_by_key(|(_, row)| {
             let points = row.real_points.minus(row.simulated_points).0;
-            (row.real == row.simulated, core::cmp::Reverse(points.unsigned_abs()))
+            let worst = row.worst.as_ref().map(|worst| severity(worst.standing));
+            (Reverse(worst), row.real == row.simulated, Reverse(points.unsigned_abs()))
         });
 
         Self {
@@ -220,6 +258,7 @@ impl DiffersView {
             standing: row.real.map(|standing| standing.name()).map(Into::into),
             shadow_standing: row.simulated.map(|standing| standing.name()).map(Into::into),
             shadow_reason: non_empty(&row.reason),
+            worst: row.worst.as_ref().map(Into::into),
             points: row.real_points.0,
             shadow_points: row.simulated_points.0,
             unseen_rounds: row.unobserved_rounds,

@@ -32,6 +32,11 @@ pub struct StagedView {
     pub incoming_memory: Option<Cow<'static, str>>,
     /// More about that memory, and about strikes. Its warnings are also in `warnings`.
     pub handover: Option<HandoverView>,
+    /// What the policy would drop, perhaps by mistake: config keys that return to their defaults, and values of labels
+    /// that it asks for and no member has.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub notes: Vec<String>,
     /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
     /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
@@ -148,6 +153,10 @@ pub struct DryRunView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
+    /// Names the config keys that would return to their defaults.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub notes: Vec<String>,
     /// The memory that it would get if it were activated now. `differences` begins with the memory of a past round.
     pub handover: Option<HandoverView>,
     /// The result of `try_on`; absent without it.

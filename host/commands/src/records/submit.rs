@@ -68,7 +68,8 @@ impl Submit {
             return Err(Failure::usage("--sign-only needs an author", "add --key with a key file or a public key"));
         }
 
-        let body = read_body(&self.file)?;
+        let body =
+            read_body(&self.file, "split it into several records, or record its digest and store the data elsewhere")?;
         let mut id = match &self.resume {
             Some(id) => id.clone(),
             None => ResumeId::random()?,
@@ -188,11 +189,15 @@ async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, 
     Ok(NodeId::parse(&status.node).ok().map(|node| (node, signing)))
 }
 
-pub(super) fn read_body(file: &Path) -> Result<Vec<u8>, Failure> {
+/// The hint for a file that is compared with records, and is too long to be one.
+pub(super) const NO_RECORD_IS_SO_LONG: &str =
+    "no record has such a body; if you recorded the file's digest, name the file with that digest";
+
+/// `hint` is for a file that is too long.
+pub(super) fn read_body(file: &Path, hint: &str) -> Result<Vec<u8>, Failure> {
     let read = files::open_limited(file, RECORD_BODY as u64).and_then(input::Limited::into_bytes);
     read.map_err(|error| {
         if input::is_too_large(&error) {
-            let hint = "split it into several records, or record its digest and store the data elsewhere";
             return Failure::new(format!("the body has more than {RECORD_BODY} bytes"), hint);
         }
         files::read_failure(&error, &files::input_name(file), "name a file, or `-` for standard input")

@@ -19,7 +19,7 @@ use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
 use super::saved::{matching_record, rebuild};
 use super::statement::holding_text;
-use super::submit::read_body;
+use super::submit::{NO_RECORD_IS_SO_LONG, read_body};
 use crate::failure::Failure;
 use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
@@ -82,7 +82,12 @@ impl Verify {
     }
 
     fn check_records(&self, first: Value, mut file: SavedFile, keys: Option<&Directory>) -> Result<(), Failure> {
-        let body = self.body.as_deref().map(read_body).transpose()?.map(|body| STANDARD.encode(body));
+        let body = self
+            .body
+            .as_deref()
+            .map(|file| read_body(file, NO_RECORD_IS_SO_LONG))
+            .transpose()?
+            .map(|body| STANDARD.encode(body));
         let is_json = self.output.output == Format::Json;
         let mut verifier = RecordVerifier { keys, body, last: None };
         let mut summary = keys.map(Summary::new);

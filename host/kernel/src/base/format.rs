@@ -91,6 +91,14 @@ pub fn hex(bytes: &[u8]) -> impl Display {
     })
 }
 
+/// Joins the first eight items with commas, and counts the others, so that a message stays short.
+pub fn abridged_list(items: &[String]) -> String {
+    match items.split_at_checked(8) {
+        Some((shown, rest @ [_, ..])) => format!("{} and {} more", shown.join(", "), rest.len()),
+        _ => items.join(", "),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -187,7 +187,7 @@ settings! {
     29 memory_base_bytes: "policy_limits.memory_base_bytes", Original, number as Limit(Memory), 1_048_576, 4_294_967_296, 67_108_864, "guest memory of one evaluation, bytes";
     30 memory_member_bytes: "policy_limits.memory_member_bytes", Original, number as Limit(Memory), 0, 1_048_576, 512, "additional guest memory per member (plus three times its memory-bytes)";
     31 output_base_bytes: "policy_limits.output_base_bytes", Original, number as Limit(Output), 65_536, 1_073_741_824, 1_048_576, "output of a component beyond the size of its columns, bytes";
-    32 deadline_ms: "policy_limits.deadline_ms", Original, number as Limit(Deadline), 1, 1_800_000, 1_000, "time limit of one evaluation, ms; at most half the interval";
+    32 deadline_ms: "policy_limits.deadline_ms", Original, number as Limit(Deadline), 1, 1_800_000, 1_000, "time limit of one evaluation, ms; at most half the interval. A signing policy has only the limit of fuel";
     33 log_bytes: "policy_limits.log_bytes", Original, number as Limit(Log), 0, 1_048_576, 65_536, "text that a policy may log per round, bytes";
     34 state_bytes: "policy_limits.state_bytes", Original, number, 0, 4_096, 256, "largest memory-bytes of a policy";
     35 delta_base_bytes: "policy_limits.delta_base_bytes", Original, number as Limit(Delta), 65_536, 16_777_216, 262_144, "encoded change of memory per round, bytes";

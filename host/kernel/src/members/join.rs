@@ -321,6 +321,7 @@ impl State {
             outages: self.has(Feature::Outages).then(|| Outages::of_new_member(now_ms).into()),
             restriction_changed_ms: None,
             operator_windows: None,
+            last_ban: None,
         };
         self.members.insert(join.node, Member::new(profile));
     }

@@ -5,6 +5,7 @@
 mod items;
 pub mod numbers;
 pub mod table;
+pub mod wanted;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -19,9 +19,10 @@ use crate::members::admission::Terms;
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Fault, Slot, presence};
 use crate::replay::simulation::{Decide, Rules, SortedLookup, record};
+use crate::replay::worst::WorstStanding;
 use crate::{
-    Amount, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, OperateOnce, Operation, Outcome, Points, Rejection,
-    RoundId, RoundRecord, RowWrite, Settle, Standing, State,
+    Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, OperateOnce, Operation, Outcome, Points,
+    Rejection, RoundId, RoundRecord, RowWrite, Settle, SlotDecision, Standing, State,
 };
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -99,6 +100,8 @@ pub struct MemberDifference {
     pub simulated: Option<Standing>,
     /// The reason for the simulated standing; may be empty.
     pub reason: String,
+    /// `None` if only its points have differed.
+    pub worst: Option<WorstStanding>,
     /// Points that it got since it first differed.
     pub real_points: Points,
     /// Points that it would have got in these rounds.
@@ -236,8 +239,8 @@ impl Shadow {
         }
     }
 
-    /// Applies a command other than a settlement to the simulation. Skips an operator's decision about the shadowed
-    /// slot.
+    /// Applies a command other than a settlement to the simulation. Skips an operator's choice of a policy for the
+    /// shadowed slot.
     fn apply_other(&mut self, index: LogIndex, command: &Command) {
         let applicable = if let Command::OperateIf(conditional) = command {
             Some(Command::Operate(conditional.operate.clone()))
@@ -250,10 +253,7 @@ impl Shadow {
             Some(command.clone())
         };
 
-        let is_about_the_slot = |command: &Command| {
-            self.policy.is_some() && command.operation().and_then(Operation::slot) == Some(self.slot)
-        };
-        match applicable.filter(|command| !is_about_the_slot(command)) {
+        match applicable.filter(|command| !self.chooses_policy(command)) {
             Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
         }
@@ -272,6 +272,12 @@ impl Shadow {
         {
             self.simulated.simulate_operator(Operation::LiftNodes(Vec::from([*node])));
         }
+    }
+
+    fn chooses_policy(&self, command: &Command) -> bool {
+        // Without the operator's acceptance, the same held moves would look like a difference between the policies.
+        let operation = command.operation().filter(|operation| !matches!(operation, Operation::AcceptMoves(_)));
+        self.policy.is_some() && operation.and_then(Operation::slot) == Some(self.slot)
     }
 
     /// Reduces a paid claim to the points that the member has earned in the simulation; `None` if it has none.
@@ -296,7 +302,13 @@ impl Shadow {
         let queue = self.simulated.queue.clone();
         let mut report = settle.report.reorder(order, &queue);
         self.simulated.complete_report(&mut report, &self.real);
-        let simulated = self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, decide);
+        let simulated =
+            self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, &mut |inputs| {
+                let mut simulated = decide(inputs);
+                copy_machine_fault(&settle.ban, &mut simulated.ban);
+                copy_machine_fault(&settle.reward, &mut simulated.reward);
+                simulated
+            });
 
         for (old, new) in real.replaced_keys() {
             let row = self.tally.members.remove(&old);
@@ -362,14 +374,13 @@ impl Shadow {
             let simulated_points = of(simulated_paid.get(&node));
             let real_member = real_members.get(&node);
             let simulated_member = simulated_members.get(&node);
-            let standing_of = |member: Option<&Member>| member.map(|member| member.hot.standing);
-            let real_standing = standing_of(real_member);
-            let simulated_standing = standing_of(simulated_member);
+            let has_same_standing =
+                real_member.map(Member::imposed_standing) == simulated_member.map(Member::imposed_standing);
             round.differing_points += u32::from(real_points != simulated_points);
-            round.differing_standings += u32::from(real_standing != simulated_standing);
+            round.differing_standings += u32::from(!has_same_standing);
 
             let known = self.tally.members.contains_key(&node);
-            if !known && real_points == simulated_points && real_standing == simulated_standing {
+            if !known && real_points == simulated_points && has_same_standing {
                 continue;
             }
             if !known && self.tally.members.len() >= TALLY_MEMBERS {
@@ -383,11 +394,14 @@ impl Shadow {
                 real: None,
                 simulated: None,
                 reason: String::new(),
+                worst: None,
                 real_points: Points::ZERO,
                 simulated_points: Points::ZERO,
                 unobserved_rounds: 0,
             });
-            (row.real, row.simulated) = (real_standing, simulated_standing);
+            row.real = real_member.map(|member| member.hot.standing);
+            row.simulated = simulated_member.map(|member| member.hot.standing);
+            WorstStanding::update(&mut row.worst, real.round, real_member, simulated_member);
             row.reason = simulated_member.map_or_else(String::new, |member| member.profile.reason.clone());
             row.real_points = row.real_points.plus(real_points);
             row.simulated_points = row.simulated_points.plus(simulated_points);
@@ -408,6 +422,17 @@ impl Shadow {
             tally.fault = Some((real.round, fault.clone()));
         }
         round
+    }
+}
+
+/// A policy that a busy super could not run fails in the simulation too. Otherwise it would differ from itself.
+fn copy_machine_fault<T>(real: &SlotDecision<T>, simulated: &mut SlotDecision<T>) {
+    let was_called = !matches!(simulated.answer, Answer::NotCalled);
+    if let Some(fault) = real.answer.fault().filter(|fault| !fault.kind.is_deterministic())
+        && real.policy == simulated.policy
+        && was_called
+    {
+        simulated.answer = Answer::Fault(fault.clone());
     }
 }
 

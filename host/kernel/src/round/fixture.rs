@@ -59,6 +59,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         outages: None,
         restriction_changed_ms: None,
         operator_windows: None,
+        last_ban: None,
     }
 }
 

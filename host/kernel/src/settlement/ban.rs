@@ -19,6 +19,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use minicbor::{Decode, Encode};
+
 use crate::base::limits::SELECTED_NODES;
 use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
@@ -40,6 +42,20 @@ pub struct Ban<'a> {
     pub reason: &'a str,
     /// Whether the last round is settled, so that the member may join again.
     pub is_over: bool,
+}
+
+/// The last ban by a policy that a member has served.
+///
+/// The end of a ban clears the policy's memory. With these two values, a policy can still lengthen the next ban, and
+/// forgive after some time. A count of bans could not start again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LastBan {
+    /// Its rounds, multiplied by the length of a round at its end.
+    #[n(0)]
+    pub length_ms: u64,
+    /// When the member returned, ms since 1970. Time in which it stayed away is no good conduct.
+    #[n(1)]
+    pub end_ms: u64,
 }
 
 impl Member {
@@ -114,6 +130,12 @@ impl State {
         let from = member.recorded_standing(self.meta.level);
         if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
+        }
+
+        if self.meta.level.has(Feature::LastBans) && member.profile.decided_by.is_some() {
+            let rounds = member.hot.until.since(member.hot.excluded_at).max(1);
+            let length_ms = rounds.saturating_mul(self.meta.settings.interval_ms);
+            member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms });
         }
 
         let starts_afresh = self.meta.level.has(Feature::FreshStartAfterBan);
@@ -355,6 +377,12 @@ impl State {
             hot.excluded_at = RoundId(0);
         }
         fx.store_hot(member.profile.number);
+
+        // A ban that was a mistake must not lengthen the next one.
+        if to == Standing::Good && member.profile.last_ban.is_some() {
+            member.profile.last_ban = None;
+            fx.store_profile(node, member);
+        }
 
         if !is_same {
             member.hot.serves_ban = false;

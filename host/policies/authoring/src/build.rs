@@ -186,6 +186,16 @@ pub enum BuildError {
         /// The compiler's message.
         reason: String,
     },
+    /// A dependency needs a browser or an operating system.
+    #[error("{}: {cause}\n{cure}", dir.display())]
+    Dependency {
+        /// The folder.
+        dir: PathBuf,
+        /// The dependency, and what it needs.
+        cause: String,
+        /// What to write into `Cargo.toml`.
+        cure: String,
+    },
     /// The component is larger than a node accepts.
     #[error(
         "{}: the component has {size} bytes; the limit is {COMPONENT_BYTES}: remove unused code and data", dir.display()
@@ -252,7 +262,7 @@ fn create_build_dir(dir: &Path, options: &BuildOptions, language: &str) -> Resul
 const SOURCE_BYTES: u64 = 4 << 20;
 
 /// Reads a text file of the package. Pipes and devices are rejected, so the size is known before reading.
-fn read(path: &Path) -> Result<String, BuildError> {
+pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
     let read = fs::metadata(path).and_then(|metadata| {
         if !metadata.is_file() || metadata.len() > SOURCE_BYTES {
             return Err(io::Error::other(format!("this is not a file of at most {SOURCE_BYTES} bytes")));

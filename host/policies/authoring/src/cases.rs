@@ -64,6 +64,8 @@ pub struct CaseResult {
     pub log: Vec<String>,
     /// Number of lines that came before `log`. Only a case with rounds leaves lines out.
     pub omitted_log_lines: usize,
+    /// The fuel that a batch of records has used; `None` for other cases.
+    pub fuel: Option<u64>,
     /// The first unexpected fault, with the inputs of the call.
     pub failed_call: Option<Box<FailedCall>>,
 }
@@ -355,7 +357,7 @@ impl Case {
             return self.run_replies(&config, &check);
         }
         if self.is_batch() {
-            let policy = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
+            let policy = prepare(engine, slot, component, &config, Purpose::Signing, environment).map_err(refused)?;
             return Ok(self.run_records(&config, &policy));
         }
         if self.is_call() {

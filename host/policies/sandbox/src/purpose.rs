@@ -7,6 +7,8 @@ use kernel::{Answer, Digest, SlotDecision, State};
 
 /// Time limit of a replayed or simulated call, ms. It is long, so that the result does not depend on this machine.
 pub(crate) const REPLAY_DEADLINE_MS: u64 = 60_000;
+/// Seven weeks. The engine adds a limit to its clock, so the highest number would overflow.
+const NO_DEADLINE_MS: u64 = 1 << 32;
 /// A replayed call gets this multiple of the cluster's fuel, because another version of the engine may count
 /// differently.
 const REPLAY_FUEL_FACTOR: u64 = 4;
@@ -16,6 +18,9 @@ const REPLAY_FUEL_FACTOR: u64 = 4;
 pub enum Purpose {
     /// A node makes a decision, or a command shows what a node would do. The cluster's limits apply unchanged.
     Live,
+    /// A validator evaluates records, or a command shows what it would do. No round waits for the call, so only its fuel
+    /// limits it. After a timeout, the batch could only be tried again without end.
+    Signing,
     /// A super runs the ban policy forward for early warnings. No call may outlast the time for all of them.
     Outlook { time_ms: u64 },
     /// A command tries a call for which the cluster has recorded no answer. The call gets more time, but only the
@@ -37,6 +42,7 @@ impl Purpose {
     pub fn limits(self, cluster: LimitSettings) -> LimitSettings {
         match self {
             Self::Live => cluster,
+            Self::Signing => LimitSettings { deadline_ms: NO_DEADLINE_MS, ..cluster },
             Self::Outlook { time_ms } => LimitSettings { deadline_ms: cluster.deadline_ms.min(time_ms), ..cluster },
             Self::Simulation => LimitSettings { deadline_ms: cluster.deadline_ms.max(REPLAY_DEADLINE_MS), ..cluster },
             Self::Replay => LimitSettings {

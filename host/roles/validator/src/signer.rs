@@ -302,7 +302,7 @@ impl Signer {
     fn prepared(&self, digest: &Digest) -> Option<(PreparedPolicy, Arc<str>)> {
         let SigningPolicy { config, wasi_answers } = self.inner.policies.borrow().get(digest)?.clone();
         let environment = Environment { wasi_answers, limits: self.lock().limits };
-        Some((self.inner.loader.get(digest, Purpose::Live, environment)?, config))
+        Some((self.inner.loader.get(digest, Purpose::Signing, environment)?, config))
     }
 
     /// Whether a signing policy can run on this validator.

@@ -17,7 +17,7 @@
 //!   incomplete and causes no suspension.
 //! - A score of exactly the limit is good: ratios are added with 47 binary digits, rounded up.
 //! - Unknown presences and suspect rounds change nothing.
-//! - A permanent ban has the longest allowed length, and starts again after each return. `bans lift` ends it.
+//! - A "permanent" ban has the longest allowed length. The host then clears the memory, so the member starts as a new one.
 
 use pingward_sdk::{
     About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Round, Row, Standing, Verdict, reasons,

@@ -121,10 +121,10 @@ fn a_low_score_after_the_review_bans_only_where_the_switch_is_on() {
     assert_eq!(audit(&mut cluster, config, "+"), Standing::Banned);
     assert_eq!((cluster.reasons[0], cluster.until[0]), (Why::Disqualified.into(), u32::MAX));
 
-    // The ban is permanent: on probation, the member is banned again. An unknown presence changes nothing.
-    cluster.members.standing = vec![Standing::Probation.code()];
-    assert_eq!(audit(&mut cluster, config, "?"), Standing::Probation);
-    assert_eq!(audit(&mut cluster, config, "+"), Standing::Banned);
+    // The longest ban that the host allows ends too, and the member is then a new one.
+    cluster.end_ban(0);
+    assert_eq!(audit(&mut cluster, config, "+"), Standing::Probation);
+    assert_eq!(cluster.reasons[0], Why::WarmUp);
 }
 
 #[test]

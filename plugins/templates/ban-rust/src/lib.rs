@@ -75,4 +75,17 @@ mod tests {
         cluster.judge::<Rule>("{}", "++").unwrap();
         assert_eq!(cluster.standing(1), Standing::Good);
     }
+
+    #[test]
+    fn misses_from_before_a_ban_do_not_count_after_it() {
+        let mut cluster = Cluster::new(1);
+        for seen in ["-", "-"] {
+            cluster.judge::<Rule>("{}", seen).unwrap();
+        }
+
+        // The host clears strikes and memory at the end of every ban, also of an operator's.
+        cluster.end_ban(0);
+        cluster.judge::<Rule>("{}", "-").unwrap();
+        assert_eq!(cluster.standing(0), Standing::Probation);
+    }
 }

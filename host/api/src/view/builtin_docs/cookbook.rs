@@ -2,7 +2,7 @@
 
 use super::{Docs, key, misses, optional};
 
-pub(super) static ALL: [Docs; 14] = [
+pub(super) static ALL: [Docs; 15] = [
     Docs {
         name: "tor-flags",
         summary: "Pays more to nodes that are stable and known for long, like Tor's flags.",
@@ -110,8 +110,8 @@ pub(super) static ALL: [Docs; 14] = [
             key("windows", "60", "windows in the period; more than 60 need a higher `policy_limits.state_bytes`"),
             key("online_bp", "6000", "lowest score without a suspension, basis points"),
             key("grace_secs", "604800", "grace period, seconds; a review lasts one period longer"),
-            key("disqualify", "false", "whether a low score at the end of the review causes a permanent ban"),
-            key("stray", "true", "whether a node that was never up in a whole period is permanently banned"),
+            key("disqualify", "false", "whether a low score at the end of the review causes the longest allowed ban"),
+            key("stray", "true", "whether a node that was never up in a whole period gets the longest allowed ban"),
         ],
     },
     Docs {
@@ -138,6 +138,17 @@ pub(super) static ALL: [Docs; 14] = [
             key("identified_class", "0", "class with limits of its own; 0 = none"),
             key("identified_leeway_bp", "500", "`leeway_bp` for that class"),
             key("identified_strikes", "4", "`strikes` for that class"),
+        ],
+    },
+    Docs {
+        name: "fail2ban-repeat",
+        summary: "Bans a node for longer each time, and forgives after a month without a ban, like fail2ban.",
+        keys: &[
+            key("max_misses", "5", "misses within `find_minutes` that cause a ban, 1 to 16"),
+            key("find_minutes", "10", "minutes for which a miss counts"),
+            key("ban_minutes", "10", "length of a ban with the factor 1, minutes"),
+            key("factors", "[1,2,4,8,16,32,64]", "list of rising factors for the bans in a row; the last one repeats"),
+            key("forgive_days", "30", "days after a ban from which the next one has the first factor again"),
         ],
     },
     Docs {

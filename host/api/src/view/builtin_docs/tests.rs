@@ -55,6 +55,7 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
         check::<storj_online::Online>("storj-online"),
         check::<oxen_credit::DowntimeCredit>("oxen-credit"),
         check::<lido_csm::FrameStrikes>("lido-csm"),
+        check::<fail2ban_repeat::Jail>("fail2ban-repeat"),
         check::<rpc_ban::RpcBan>("rpc-ban"),
         check::<check_dns::Dns>("check-dns"),
     ];

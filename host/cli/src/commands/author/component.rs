@@ -82,6 +82,12 @@ pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
     })
 }
 
+/// A config that a super has sent, in the form that policies get.
+pub fn canonical_config(config: &serde_json::Value) -> Result<String, Failure> {
+    json::canonical(&config.to_string())
+        .map_err(|error| Failure::plain(format!("the super sent a config that cannot be read: {error}")))
+}
+
 fn note_newer_source(file: &Path) {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     if let Some(source) = authoring::newer_source(folder, file) {

@@ -1,6 +1,6 @@
 //! `pingward policy test`: runs a policy's test cases, and shows differences and faults.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use authoring::CaseError;
 use clap::Args;
@@ -14,7 +14,7 @@ use kernel::Settings;
 use kernel::policies::decide::Slot;
 use serde_json::json;
 
-use super::build::build_if_project;
+use super::build::{build_if_project, warn_about_chance};
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
 use crate::commands::author::check::explain_self_test_fault;
@@ -52,6 +52,9 @@ impl Test {
     pub fn run(self) -> Result<(), Failure> {
         let component = build_if_project(&self.file)?;
         let bytes = read_component(&component)?;
+        if component == self.file && component.is_file() {
+            warn_about_chance(component.parent().filter(|folder| folder.is_dir()).unwrap_or(Path::new(".")));
+        }
         let file = self.cases.unwrap_or_else(|| component.with_file_name("cases.toml"));
         let location = file.display().to_string();
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
@@ -101,6 +104,7 @@ impl Test {
             rows.push(json!({
                 "name": result.name, "passed": result.passed(), "differences": result.differences,
                 "faults": result.faults, "log": result.log, "omitted_log_lines": result.omitted_log_lines,
+                "fuel": result.fuel,
             }));
         }
 
@@ -142,6 +146,9 @@ fn result_text(result: &authoring::CaseResult) -> String {
     for line in &result.differences {
         text.push_str(&format!("      {}\n", printable(line)));
     }
+    if let Some(fuel) = result.fuel {
+        text.push_str(&format!("      fuel: {fuel}\n"));
+    }
     if result.omitted_log_lines > 0 {
         let lines = pluralize(&result.omitted_log_lines, "earlier log line", "earlier log lines");
         text.push_str(&format!("      {lines} left out; to see an earlier round, end the case there\n"));
@@ -165,6 +172,7 @@ mod tests {
                 faults: Vec::new(),
                 log: vec!["the last line".into()],
                 omitted_log_lines,
+                fuel: None,
                 failed_call: None,
             })
         };

@@ -396,6 +396,8 @@ features! {
     PlannedWork = 14,
     /// A member that is dropped from its list holds no URL, even if it has an owner.
     ReleasedUrls = 14,
+    /// A member's [last ban](crate::settlement::ban::LastBan) is stored, and policies can read it in two columns.
+    LastBans = 14,
 }
 
 #[cfg(test)]

@@ -17,6 +17,8 @@ pub enum Extra {
     Listed,
     Owner,
     AwayMs,
+    LastBanMs,
+    LastBanEndMs,
     Label(LabelColumn),
 }
 
@@ -53,10 +55,16 @@ impl Extra {
                 let mut owners = Groups::default();
                 keys.into_iter().map(|key| key.map_or(0, |key| owners.number_of(key))).collect()
             }
-            Self::AwayMs => members.map(|member| i64::try_from(state.away_ms(member)).unwrap_or(i64::MAX)).collect(),
+            Self::AwayMs => members.map(|member| signed(state.away_ms(member))).collect(),
+            Self::LastBanMs => members.map(|it| it.profile.last_ban.map_or(0, |ban| signed(ban.length_ms))).collect(),
+            Self::LastBanEndMs => members.map(|it| it.profile.last_ban.map_or(0, |ban| signed(ban.end_ms))).collect(),
             Self::Label(column) => column.values(&members.map(|member| member.label(&column.key)).collect::<Vec<_>>()),
         }
     }
+}
+
+fn signed(ms: u64) -> i64 {
+    i64::try_from(ms).unwrap_or(i64::MAX)
 }
 
 impl Description {

@@ -57,6 +57,11 @@ impl LabelColumn {
         matches!(self.content, Content::Number)
     }
 
+    /// The questions of a column `label.KEY=VALUES`; empty for other columns.
+    pub fn filters(&self) -> &[LabelFilter] {
+        if let Content::Matches(filters) = &self.content { filters } else { &[] }
+    }
+
     /// The column for members that have these values of the label.
     pub fn values(&self, labels: &[Option<&str>]) -> Vec<i64> {
         match &self.content {

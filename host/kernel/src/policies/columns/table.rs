@@ -65,6 +65,10 @@ columns! {
         "1 if the label has one of the values; each further list after a `;` gets the next bit";
     "number.KEY", Quantities, PerLabel(LabelColumn::number),
         "that label as a whole number; the lowest 64-bit number if it is missing or unreadable";
+    "member.last-ban-ms", LastBans, Fixed(Extra::LastBanMs),
+        "length of the last ban by a policy that the member has served, ms; 0 = none";
+    "member.last-ban-end-ms", LastBans, Fixed(Extra::LastBanEndMs),
+        "when the member returned from that ban, ms since 1970; 0 = none";
 }
 
 impl Row {

@@ -4,8 +4,10 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
 
+use super::score::Stay;
 use super::{MemberScore, Score};
-use crate::NodeId;
+use crate::replay::worst::{Side, WorstStanding};
+use crate::{NodeId, RoundId, Standing};
 
 crate::named_enum! {
     /// The most important difference for a member.
@@ -41,6 +43,25 @@ impl ChangedMember<'_> {
     pub fn name(&self) -> &str {
         if self.baseline.name.is_empty() { &self.candidate.name } else { &self.baseline.name }
     }
+
+    /// The worst standing that it had for longer, or else earlier, on one side. `None` if only its points differ.
+    pub fn worst_standing(&self) -> Option<WorstStanding> {
+        for standing in [Standing::Banned, Standing::Suspended, Standing::Warned] {
+            let baseline = self.baseline.stays.iter().find(|stay| stay.standing == standing);
+            let candidate = self.candidate.stays.iter().find(|stay| stay.standing == standing);
+            let (side, stay) = match baseline.map(weight).cmp(&candidate.map(weight)) {
+                Ordering::Less => (Side::Candidate, candidate?),
+                Ordering::Greater => (Side::Baseline, baseline?),
+                Ordering::Equal => continue,
+            };
+            return Some(WorstStanding { standing, side, round: stay.first, reason: stay.reason.clone() });
+        }
+        None
+    }
+}
+
+const fn weight(stay: &Stay) -> (u64, Reverse<RoundId>) {
+    (stay.rounds, Reverse(stay.first))
 }
 
 /// The differences between two scores.

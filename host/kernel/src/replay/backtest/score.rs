@@ -85,8 +85,20 @@ pub struct MemberScore {
     pub unseen_suspended_ms: u64,
     /// The first round that the member ended excluded, with the reason.
     pub first_exclusion: Option<(RoundId, String)>,
+    /// Its time as warned, suspended and banned; a standing that it never had is missing.
+    pub(super) stays: Vec<Stay>,
     /// Exclusions without a result yet: the standing, and the last time that counts as soon.
     open: Vec<(Standing, u64)>,
+}
+
+/// The rounds that a member ended with one standing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Stay {
+    pub standing: Standing,
+    pub rounds: u64,
+    pub first: RoundId,
+    /// The reason in the first round.
+    pub reason: String,
 }
 
 /// The sightings that can change the results of a member's exclusions.
@@ -104,6 +116,13 @@ impl MemberScore {
     /// Whether the member may have been excluded for longer than `excluded_ms`.
     pub const fn is_exclusion_partly_unknown(&self) -> bool {
         self.unseen_ms > 0 || self.unseen_suspended_ms > 0
+    }
+
+    fn note_standing(&mut self, standing: Standing, round: RoundId, member: &Member) {
+        match self.stays.iter_mut().find(|stay| stay.standing == standing) {
+            Some(stay) => stay.rounds += 1,
+            None => self.stays.push(Stay { standing, rounds: 1, first: round, reason: member.profile.reason.clone() }),
+        }
     }
 
     /// Adds a sighting of a member that has not been up since its last exclusion.
@@ -291,6 +310,11 @@ impl Score {
             }
             if seen == Sighting::InRealBan && hot.standing != Standing::Banned {
                 row.unseen_ms += interval_ms;
+            }
+
+            let standing = member.standing_in_force(round);
+            if !matches!(standing, Standing::Good | Standing::Probation) {
+                row.note_standing(standing, round, member);
             }
 
             let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();

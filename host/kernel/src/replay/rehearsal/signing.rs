@@ -187,8 +187,8 @@ impl fmt::Display for SigningConcern {
             ),
             Self::NoVerdict(fault) => write!(
                 f,
-                "the policy gave no verdict on a recently signed record: {fault}. If that happens on validators too, \
-                 records wait. Try it with the command `pingward policy stage signing FILE --dry-run`"
+                "the policy gave no verdict on a recently signed record: {fault}. Validators give it more time, but \
+                 records will be slow. Try it with the command `pingward policy stage signing FILE --dry-run`"
             ),
             Self::NoRecords => f.write_str(
                 "the policy was not rehearsed, because this super no longer has the latest signed records. Try it on \

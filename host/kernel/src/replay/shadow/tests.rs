@@ -4,7 +4,8 @@ use super::*;
 use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};
 use crate::policies::ShadowRun;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::Policy;
+use crate::policies::decide::{FaultKind, Policy};
+use crate::replay::worst::Side;
 use crate::round::{Presence, cause};
 use crate::scripts::world::{SimulatedRound, World, policy};
 use crate::signed::tests::{id, signed};
@@ -333,4 +334,43 @@ fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
         with(Standing::Suspended, 2).complete_report(&mut report, &with(standing, until));
         assert_eq!(report.return_requests.get(position), asks, "{standing} until {until}");
     }
+}
+
+#[test]
+fn a_ban_stays_visible_after_the_member_has_recovered() {
+    let probation = [("guardrails.probation_rounds", "1")];
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:7,8,9,9"], "strikes:1,2,3,2", &probation);
+    let rounds = [(); 3].map(|()| cluster.round(&["A"]).round);
+    for _ in 0..10 {
+        cluster.round(&[]);
+    }
+
+    let row = &cluster.shadow.tally().members[&node("A")];
+    assert_eq!((row.real, row.simulated), (Some(Standing::Good), Some(Standing::Good)));
+    let reason = "too many misses".into();
+    assert_eq!(
+        row.worst,
+        Some(WorstStanding { standing: Standing::Banned, side: Side::Candidate, round: rounds[2], reason })
+    );
+}
+
+#[test]
+fn a_timeout_and_an_acceptance_are_no_differences_of_the_active_policy() {
+    let few_moves = [("guardrails.moves_bp", "100"), ("guardrails.moves_min", "1")];
+    let mut cluster = ShadowedCluster::new(&["flat:10", "strikes:1,2,9,5"], "strikes:1,2,9,5", &few_moves);
+    for _ in 0..3 {
+        cluster.round(&["A", "B"]);
+    }
+    assert!(cluster.world.state.slot(Slot::Ban).row.has_held_moves);
+    cluster.operate(Operation::AcceptMoves(Slot::Ban));
+    cluster.round(&["A", "B"]);
+    assert_eq!([cluster.standings("A").0, cluster.standings("B").0], [Standing::Suspended; 2]);
+
+    cluster.world.now_ms += cluster.world.state.meta.settings.interval_ms;
+    let mut settle = cluster.world.settlement(&SimulatedRound::default());
+    settle.ban.answer = Answer::Fault(Fault::new(FaultKind::Deadline, "a busy super"));
+    settle.reward.answer = Answer::Fault(Fault::new(FaultKind::Deadline, "a busy super"));
+    cluster.apply(Command::Settle(Box::new(settle))).unwrap();
+
+    assert_eq!(cluster.shadow.tally().differing_members, 0);
 }

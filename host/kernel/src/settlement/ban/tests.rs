@@ -1,6 +1,7 @@
 use alloc::vec::Vec;
 
-use crate::scripts::world::{World, node};
+use super::LastBan;
+use crate::scripts::world::{SimulatedRound, World, node};
 use crate::{ChangeSubject, ClusterEvent, Command, Operation, Rejection, Reply, RowWrite, Settings};
 
 const NAMES: [&str; 3] = ["A", "B", "C"];
@@ -42,4 +43,40 @@ fn an_unknown_node_prevents_all_bans() {
     assert_eq!(world.operate("abuse", ban(&["A", "stranger", "C"])).reply, Err(Rejection::UnknownNode));
     assert!(matches!(world.operate("abuse", ban(&[])).reply, Err(Rejection::OutOfBounds { .. })));
     assert_eq!(banned(&world), [false; 3]);
+}
+
+fn last_ban(world: &World) -> Option<LastBan> {
+    world.state.members[&node("A")].profile.last_ban
+}
+
+/// Lets A's ban run out, and A return.
+fn serve(world: &mut World) {
+    assert!(banned(world)[0]);
+    while banned(world)[0] {
+        world.settle(&SimulatedRound::default());
+    }
+    world.apply(Command::Join(world.join("A"))).reply.unwrap();
+}
+
+#[test]
+fn only_a_served_ban_of_a_policy_is_remembered_and_a_lift_forgets_it() {
+    let mut world = World::create(Settings::default(), &["strikes:1,2,3,4"]);
+    for name in NAMES {
+        world.apply(Command::Join(world.join(name))).reply.unwrap();
+    }
+    while !banned(&world)[0] {
+        world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+    }
+    assert_eq!(last_ban(&world), None);
+
+    serve(&mut world);
+    let served = Some(LastBan { length_ms: 4 * world.state.meta.settings.interval_ms, end_ms: world.now_ms });
+    assert_eq!(last_ban(&world), served);
+
+    world.operate("abuse", ban(&["A"])).reply.unwrap();
+    serve(&mut world);
+    assert_eq!(last_ban(&world), served);
+
+    world.operate("our fault", Operation::LiftNodes(Vec::from([node("A")]))).reply.unwrap();
+    assert_eq!(last_ban(&world), None);
 }

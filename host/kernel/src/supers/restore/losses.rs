@@ -271,6 +271,7 @@ impl Comparison<'_> {
             without_service_since: _,
             outages: _,
             restriction_changed_ms: _,
+            last_ban: _,
         } = &*then.profile;
 
         if *class != now.profile.class {

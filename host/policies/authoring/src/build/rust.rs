@@ -1,6 +1,8 @@
 //! Builds a policy in Rust with cargo. To make the component's bytes reproducible, this module remaps paths, removes
 //! environment variables and sets the build profile.
 
+mod dependencies;
+
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -9,6 +11,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
+use self::dependencies::Symptom;
 use super::{BuildError, BuildOptions, CompilerOutput, STACK_BYTES};
 use crate::pack::{Label, compiler_of, pack};
 
@@ -53,12 +56,16 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let package = Package::read(dir)?;
     let target_dir = options.target_dir.as_ref().unwrap_or(&package.target_dir).join("policies");
     let target_dir = absolute(target_dir)?;
-    compile(dir, &toolchain, &package, &target_dir, options)?;
+    compile(dir, &toolchain, &package, &target_dir, options)
+        .map_err(|error| dependencies::explain(dir, Symptom::DoesNotCompile, error))?;
 
     let module = target_dir.join(TARGET).join("component").join(format!("{}.wasm", package.library));
     let bytes = fs::read(&module).map_err(|source| BuildError::File { path: module, source })?;
-    let component =
-        pack(&bytes, &package.label).map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
+    let component = pack(&bytes, &package.label).map_err(|source| {
+        let needs_browser = source.to_string().contains("__wbindgen");
+        let error = BuildError::Pack { dir: dir.to_path_buf(), source };
+        if needs_browser { dependencies::explain(dir, Symptom::NeedsBrowser, error) } else { error }
+    })?;
     Ok(CompilerOutput { label: package.label, compiler: compiler_of(&component), component })
 }
 

@@ -172,6 +172,7 @@ impl Case {
             faults: faults.iter().map(|(round, fault)| format!("round {round}: {fault}")).collect(),
             log: messages(log),
             omitted_log_lines: 0,
+            fuel: None,
             failed_call: failing,
         })
     }
@@ -389,6 +390,6 @@ fn implied_column(name: &str, rows: &[&Row]) -> Vec<i64> {
         Some(Extra::Label(column)) => {
             column.values(&rows.iter().map(|row| row.labels.0.get(&column.key)).collect::<Vec<_>>())
         }
-        Some(Extra::Listed) | None => vec![0; rows.len()],
+        Some(Extra::Listed | Extra::LastBanMs | Extra::LastBanEndMs) | None => vec![0; rows.len()],
     }
 }

@@ -79,7 +79,7 @@ impl Case {
             rows.map(|(at, (row, body))| record_input(at, row.get_ref(), body, &context, &mut authors)).collect();
 
         let batch = Review { config, context, records: &records };
-        let BatchEvaluation { faults, log, codes } = BatchEvaluation::of(policy, &batch);
+        let BatchEvaluation { faults, log, fuel, codes } = BatchEvaluation::of(policy, &batch);
 
         let mut differences: Vec<String> = Vec::new();
         match &codes {
@@ -98,6 +98,7 @@ impl Case {
             faults: faults.iter().map(|(input, fault)| format!("{input}: {fault}")).collect(),
             log: messages(log),
             omitted_log_lines: 0,
+            fuel: Some(fuel),
             // The search for the smallest failed call supports members only.
             failed_call: None,
         }
@@ -134,6 +135,7 @@ struct BatchEvaluation {
     /// Faults of the policy, each with its input: the whole batch, or a single record.
     faults: Vec<(String, Fault)>,
     log: Vec<LogLine>,
+    fuel: u64,
     /// A code for each record, or the fault because of which a validator abstains.
     codes: Result<Vec<u16>, Fault>,
 }
@@ -145,7 +147,7 @@ impl BatchEvaluation {
         for failed in evaluated.record_faults {
             faults.push((format!("record {} alone", failed.index + 1), failed.fault));
         }
-        Self { faults, log: evaluated.log, codes: evaluated.codes }
+        Self { faults, log: evaluated.log, fuel: evaluated.fuel, codes: evaluated.codes }
     }
 }
 

@@ -179,6 +179,7 @@ impl Case {
             faults: run.faults.iter().map(|(input, fault)| format!("{input}: {fault}")).collect(),
             log: messages(run.log),
             omitted_log_lines: 0,
+            fuel: None,
             failed_call: None,
         })
     }

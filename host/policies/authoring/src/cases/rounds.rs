@@ -129,6 +129,7 @@ impl Case {
             failed_call: cluster.failed_call.take().filter(|failing| !self.expects(failing.fault.kind)),
             log: cluster.log,
             omitted_log_lines: cluster.omitted_log_lines,
+            fuel: None,
         })
     }
 

@@ -20,4 +20,5 @@ mod random_replies;
 #[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
 mod random_rounds;
 
+mod dependencies;
 mod languages;

@@ -53,6 +53,10 @@ fn slow_policy_within_its_fuel_hits_the_timeout() {
     let with_short_timeout = admitted.policy.with_limits(LimitSettings { deadline_ms: 1, ..crate::guests::limits() });
     let fault = judge(&with_short_timeout, config).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Deadline, "{fault}");
+
+    // A validator has no time limit.
+    let limits = policy::Purpose::Signing.limits(LimitSettings { deadline_ms: 1, ..crate::guests::limits() });
+    judge(&admitted.policy.with_limits(limits), config).unwrap();
 }
 
 #[test]

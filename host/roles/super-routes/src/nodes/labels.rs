@@ -65,13 +65,17 @@ pub async fn set_labels(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let mut labels: BTreeMap<_, _> =
         body.labels.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect();
-    let convert =
-        move |state: &Cluster| state.convert_row(&mut labels).map(|notes| (state.latest_key(&node), labels, notes));
-    let (node, labels, notes) = app.read(app.await_linearizable().await?, convert).await?.body?;
+    let plan = app.read(app.await_linearizable().await?, move |state| {
+        let node = state.latest_key(&node);
+        let mut notes: Vec<String> = state.convert_row(&mut labels)?.iter().map(ToString::to_string).collect();
+        notes.extend(state.values_lost_by_row(node, &labels).map(|lost| lost.to_string()));
+        Ok::<_, kernel::Rejection>((node, labels, notes))
+    });
+    let (node, labels, notes) = plan.await?.body?;
 
     let operation = Operation::SetLabels { node, labels: labels.into_iter().collect() };
     let mut response = apply_change(&app, by.about_members(vec![node]), body.reason, operation).await?;
-    response.1.notes = notes.iter().map(ToString::to_string).collect();
+    response.1.notes = notes;
     Ok(response)
 }
 

@@ -169,6 +169,7 @@ fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
 
     let labels: Vec<_> = plan.changes.iter().filter(is_coming).map(|(.., row)| &row.labels).collect();
     warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| format!("{note}.")));
+    warnings.extend(state.values_lost_by_sync(plan).map(|lost| format!("{lost}.")));
 
     let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
     let claimed =

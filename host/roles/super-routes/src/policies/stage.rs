@@ -143,6 +143,8 @@ async fn stage_policy(
     let view = app.read(Freshness::LOCAL, move |state| {
         let row = state.policies.get(&staged.policy)?;
         let handover = state.handover_to(slot, staged.policy, row.schema(), Switch::Activation);
+        let mut notes = Vec::from_iter(reset_keys_note(slot, row.into(), state));
+        notes.extend(state.missing_label_values(row).map(|missing| missing.to_string()));
         Some(StagedView {
             slot: slot.name().into(),
             digest: staged.policy.to_string(),
@@ -164,6 +166,7 @@ async fn stage_policy(
             approvals: ApprovalsView::of(&staged.policy, state),
             about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, row.into(), state),
+            notes,
             warnings,
             rehearsed,
         })
@@ -264,6 +267,7 @@ async fn preview(
             approvals: ApprovalsView::of(&digest, state),
             about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
             diff: Difference::to_active(slot, policy, state),
+            notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
             handover: Some(
                 state.handover_to(slot, digest, MemorySchema::new(&description, component), Switch::Activation).into(),
             ),
@@ -416,4 +420,8 @@ fn not_admitted(findings: &Findings) -> Problem {
         Some(finding) => problem.hint(finding.hint.clone()),
         None => problem,
     }
+}
+
+fn reset_keys_note(slot: Slot, policy: PolicyParts<'_>, state: &Cluster) -> Option<String> {
+    PolicyParts::from(state.active(slot)?.1).reset_keys_note(policy, state.meta.settings.interval_ms)
 }

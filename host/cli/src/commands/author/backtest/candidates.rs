@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use api::problem::Code;
+use api::view::PolicyView;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::values::require_round_slot;
@@ -15,8 +16,11 @@ use parking_lot::Mutex;
 use policy::{Environment, Loader, PreparedPolicy, Purpose};
 use serde_json::{Value, json};
 
+use super::ACTIVE;
 use super::history::fetch;
-use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::commands::author::component::{
+    canonical_config, create_engine, read_component, read_config, rejected, slot_of,
+};
 
 /// A policy that the user has named.
 pub struct Candidate {
@@ -126,7 +130,7 @@ impl Library {
     /// Checks a component as a super does.
     pub fn admit(&self, slot: Slot, bytes: &[u8], config: &str) -> Result<Candidate, Failure> {
         require_replayable(slot)?;
-        let limits = Purpose::Simulation.limits(self.limits);
+        let limits = if slot == Slot::Signing { Purpose::Signing } else { Purpose::Simulation }.limits(self.limits);
         let admitted = policy::admit(self.loader.engine(), slot, bytes, config, &limits).map_err(|findings| {
             let failure = rejected(&format!("nodes would reject this component for the {slot} slot"), &findings);
             failure.with_code(Code::NotAdmitted)
@@ -136,6 +140,13 @@ impl Library {
         let row = supernode::shadow::unstaged_row(slot, &admitted, config, RoundId(0));
         let label = if row.description.name.is_empty() { "unnamed".into() } else { row.description.name.clone() };
         Ok(Candidate { label, digest: admitted.digest, row, policy: admitted.policy })
+    }
+
+    /// The policy that is active now, as a baseline.
+    pub fn admit_active(&self, api: &ApiClient, slot: Slot, active: &PolicyView) -> Result<Candidate, Failure> {
+        let bytes = fetch(api, &format!("/v1/history/components/{}", active.component))?;
+        let policy = self.admit(slot, &bytes, &canonical_config(&active.config)?);
+        Ok(Candidate { label: ACTIVE.into(), ..policy.map_err(|failure| failure.at("the active policy"))? })
     }
 
     /// The active policy of a slot, which is fetched and compiled at its first use.

@@ -1,7 +1,7 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
 use api::problem::Code;
-use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
+use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -64,33 +64,23 @@ pub fn dry_run(
     let has_rounds = period.is_given() || first_round.is_some();
     let differences = if has_rounds { replay(&mut history, &library, &candidate)? } else { None };
 
-    let description = &candidate.row.description;
-    let name = non_empty(&description.name);
-    let version = non_empty(&description.version);
-    let digest = candidate.digest.to_string();
-    let (about, diff, handover) = block_on(compare_with_active(api, &candidate.row))?;
-
-    Ok(DryRun::Rounds(Box::new(DryRunView {
-        digest,
-        name,
-        version,
-        differences,
-        approvals: None,
-        about,
-        diff,
-        handover,
-        trial: None,
-    })))
+    let view = block_on(compare_with_active(api, &candidate.row))?;
+    Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.to_string(), differences, ..view })))
 }
 
-/// Runs a signing policy on the stored records.
+/// Runs a signing policy and the active one on the stored records. The sealed verdicts may be those of earlier policies.
 fn on_records(api: &ApiClient, (component, config): (&[u8], &str), period: PeriodOptions) -> Result<DryRun, Failure> {
     let mut history = History::open(api, &period.filter())?.ok_or_else(no_rounds)?;
     let library = Library::new(history.settings(), Some(api.clone()))?;
     let candidate = library.admit(Slot::Signing, component, config)?;
+    let notes = block_on(compare_with_active(api, &candidate.row))?.notes;
+
+    let policies: PoliciesView = block_on(api.read("/v1/policies"))?;
+    let baseline = policies.slots.signing.active.map(|active| library.admit_active(api, Slot::Signing, &active));
 
     let state = history.start_state()?;
-    let report = signing::run(history, state, vec![None, Some(candidate)], None)?;
+    let mut report = signing::run(history, state, vec![baseline.transpose()?, Some(candidate)], None)?;
+    report.config_notes = notes;
     Ok(DryRun::Records(report.json(1_000), report.document(10).text()))
 }
 
@@ -104,10 +94,7 @@ fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Re
 }
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.
-async fn compare_with_active(
-    api: &ApiClient,
-    row: &PolicyRow,
-) -> Result<(PolicyAbout, Vec<Difference>, Option<HandoverView>), Failure> {
+async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<DryRunView, Failure> {
     let policies = api.read::<PoliciesView>("/v1/policies").await?;
     let interval_ms = interval_ms(api).await?;
 
@@ -123,8 +110,6 @@ async fn compare_with_active(
         description,
     });
 
-    let diff = Difference::of_policies(active, Some(row.into()), interval_ms);
-
     let handover = match &policies.slots.get(row.slot).memory {
         Some(view) => {
             let memories = view.to_memories().ok_or_else(|| Failure::plain("the super sent an invalid digest"))?;
@@ -132,5 +117,14 @@ async fn compare_with_active(
         }
         None => None,
     };
-    Ok((PolicyAbout::of(row.into(), interval_ms), diff, handover))
+
+    Ok(DryRunView {
+        name: non_empty(&row.description.name),
+        version: non_empty(&row.description.version),
+        about: PolicyAbout::of(row.into(), interval_ms),
+        diff: Difference::of_policies(active, Some(row.into()), interval_ms),
+        notes: Vec::from_iter(active.and_then(|active| active.reset_keys_note(row.into(), interval_ms))),
+        handover,
+        ..DryRunView::default()
+    })
 }

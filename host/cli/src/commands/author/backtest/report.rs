@@ -2,7 +2,8 @@
 
 mod sections;
 
-use kernel::replay::backtest::{Comparison, Exclusions, MemberScore, Score};
+use api::view::WorstStandingView;
+use kernel::replay::backtest::{ChangedMember, Comparison, Exclusions, MemberScore, Score};
 use kernel::{NodeId, RoundId};
 use serde_json::{Value, json};
 
@@ -96,6 +97,11 @@ impl Report {
         }
     }
 
+    fn worst_standing(&self, member: &ChangedMember<'_>) -> Option<WorstStandingView> {
+        let worst = member.worst_standing()?;
+        Some(WorstStandingView { round: self.round(worst.round), ..WorstStandingView::from(&worst) })
+    }
+
     fn score_json(&self, entry: &Entry, has_guard: bool, limit: usize) -> Value {
         let score = entry.score(has_guard);
         let total = score.total();
@@ -132,6 +138,7 @@ impl Report {
             json!({
                 "node": self.node(&member.node), "name": Some(member.name()).filter(|name| !name.is_empty()),
                 "change": member.change.name(), "baseline": side(&member.baseline), "candidate": side(&member.candidate),
+                "worst": self.worst_standing(member),
             })
         });
 

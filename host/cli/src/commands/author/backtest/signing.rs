@@ -27,6 +27,8 @@ pub struct SigningReport {
     rounds: (u64, u64),
     /// The baseline comes first. `None` stands for the sealed verdicts.
     policies: Vec<(Option<Candidate>, SigningScore)>,
+    /// What a dry run has to say about the candidate's config.
+    pub config_notes: Vec<String>,
 }
 
 pub fn run(
@@ -40,6 +42,7 @@ pub fn run(
         cluster: state.meta.cluster.to_string(),
         rounds: (first, first + history.rounds() - 1),
         policies: policies.into_iter().map(|policy| (policy, SigningScore::default())).collect(),
+        config_notes: Vec::new(),
     };
 
     let mut bar = ProgressBar::new(history.rounds());
@@ -83,11 +86,11 @@ impl SigningReport {
     }
 
     fn notes(&self) -> Vec<String> {
+        let mut notes = self.config_notes.clone();
         if self.records() == 0 {
-            return vec!["no record was sealed in these rounds".into()];
+            notes.push("no record was sealed in these rounds".into());
         }
 
-        let mut notes = Vec::new();
         for (policy, score) in &self.policies {
             if let Some(fault) = &score.first_fault {
                 notes.push(format!("{} first failed on {fault}", label(policy.as_ref())));

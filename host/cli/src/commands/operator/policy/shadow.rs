@@ -149,6 +149,8 @@ fn members_text(shadow: &ShadowView) -> String {
         "reason",
     ]);
     for member in members {
+        // The last reason says little about a node that has recovered. Supers of earlier releases send only that.
+        let worst = member.worst.as_ref().map(|worst| worst.text(["by the active policy", "by the shadow"]));
         columns.row([
             short(&member.node),
             field(&member.name),
@@ -157,7 +159,7 @@ fn members_text(shadow: &ShadowView) -> String {
             field(&member.shadow_standing),
             field(&member.points),
             field(&member.shadow_points) + if member.unseen_rounds > 0 { " + unknown" } else { "" },
-            field(&member.shadow_reason),
+            field(&worst.or_else(|| member.shadow_reason.clone())),
         ]);
     }
     let mut text = columns.text("");
@@ -220,6 +222,12 @@ mod tests {
         let text = shadow_text(Slot::Ban, Some(&decode(&long).unwrap()));
         assert_eq!(text.lines().count(), SHOWN_NODES + 6);
         assert!(text.ends_with("and 880 more; --json lists 800 nodes\n"), "{text}");
+
+        let mut recovered = shadow.clone();
+        recovered["members"][0]["worst"] =
+            json!({ "standing": "banned", "side": "candidate", "round": 11, "reason": "why" });
+        let text = shadow_text(Slot::Ban, Some(&decode(&recovered).unwrap()));
+        assert!(text.contains("  banned by the shadow in round 11: why\n"), "{text}");
 
         shadow["members"][0]["unseen_rounds"] = json!(40);
         let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{Difference, DryRunView, HandoverView, PoliciesView, ShadowView, StagedView, to_json};
+use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -29,7 +29,7 @@ use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::build::build_if_project;
 use crate::commands::author::check::warnings_text;
-use crate::commands::author::component::{read_component, take_policy_config};
+use crate::commands::author::component::{canonical_config, read_component, take_policy_config};
 use crate::commands::operator::change::diff_lines;
 
 /// Stage a policy, a component with its config: every super compiles and tests it
@@ -93,7 +93,7 @@ impl Stage {
             return Err(Failure::usage("--from and --to are for a dry run", "add --dry-run, or leave them out"));
         }
         let config = self.take_config()?;
-        if self.file.is_none() && config.is_none() {
+        if self.file.is_none() && config.is_none() && !self.dry_run {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }
 
@@ -107,14 +107,15 @@ impl Stage {
         }
         let config = match (config, &component) {
             (None, Some(component)) => config_for(&api, self.slot, component).await?,
-            (config, _) => config.unwrap_or_else(|| DEFAULT_CONFIG.into()),
+            (None, None) => canonical_config(&active_policy(&api, self.slot).await?.config)?,
+            (Some(config), _) => config,
         };
 
         let began = Instant::now();
         let component = match component {
             Some(component) => component,
             None => {
-                let digest = active_component(&api, self.slot).await?;
+                let digest = active_policy(&api, self.slot).await?.component;
                 if !self.dry_run
                     && let Some(answer) = Box::pin(upload::send_digest(&api, &route, &digest, &config)).await?
                 {
@@ -152,7 +153,7 @@ impl Stage {
     fn dry_run_text(&self, answer: &DryRunView) -> String {
         let policy = format!("{} {} ({})", field(&answer.name), field(&answer.version), field(&answer.digest));
         let signers = signers_line(answer.approvals.as_ref());
-        let changes = changes_text(&answer.diff);
+        let changes = changes_text(&answer.diff) + &notes_text(&answer.notes);
         let differences = differences_text(self.slot, answer.differences.as_ref(), self.period.is_given());
         let memory = memory_text(answer.handover.as_ref());
         format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
@@ -202,13 +203,11 @@ fn publicity_note(slot: Slot) -> String {
     }
 }
 
-/// The digest of the component of a slot's active policy.
-async fn active_component(api: &ApiClient, slot: Slot) -> Result<String, Failure> {
+async fn active_policy(api: &ApiClient, slot: Slot) -> Result<PolicyView, Failure> {
     let policies: PoliciesView = api.read("/v1/policies").await?;
-    let active = policies.slots.get(slot).active.as_ref().ok_or_else(|| {
+    policies.slots.get(slot).active.clone().ok_or_else(|| {
         Failure::usage(format!("the {slot} slot has no active policy"), "name a component file, or builtin:NAME")
-    })?;
-    Ok(active.component.clone())
+    })
 }
 
 /// With the component, a dry run can cover the whole history on this machine.
@@ -246,13 +245,13 @@ fn staged_text(answer: &StagedView) -> String {
             field(&removed.digest)
         )
     });
-    let remarks = notes_text(answer.handover.as_ref()) + &warnings_text(&answer.warnings);
+    let notes = answer.notes.iter().chain(answer.handover.iter().flat_map(|handover| &handover.notes));
+    let remarks = notes_text(notes) + &warnings_text(&answer.warnings);
     pairs(&rows) + &changes_text(&answer.diff) + &remarks + &removed.unwrap_or_default()
 }
 
-fn notes_text(handover: Option<&HandoverView>) -> String {
-    let notes = handover.iter().flat_map(|handover| &handover.notes);
-    notes.map(|note| sentences(&format!("note: {}", field(note)))).collect()
+fn notes_text<'a>(notes: impl IntoIterator<Item = &'a String>) -> String {
+    notes.into_iter().map(|note| sentences(&format!("note: {}", field(note)))).collect()
 }
 
 /// `options` are those that the suggested commands need.
@@ -304,7 +303,7 @@ fn memory_text(handover: Option<&HandoverView>) -> String {
     };
 
     let summary = handover.summary.iter().map(|text| sentences(&format!("if it is activated now, {}", field(text))));
-    summary.collect::<String>() + &notes_text(Some(handover)) + &warnings_text(&handover.warnings)
+    summary.collect::<String>() + &notes_text(&handover.notes) + &warnings_text(&handover.warnings)
 }
 
 #[cfg(test)]

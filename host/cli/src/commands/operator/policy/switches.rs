@@ -19,6 +19,8 @@ pub struct PolicySwitch {
     pub to: String,
     /// The first round of the new policy.
     pub round: RoundId,
+    /// Whether it is a rollback, by an operator or by the cluster.
+    pub is_rollback: bool,
     /// More about `from`. Supers of earlier releases do not send it.
     pub replaced: Option<ReplacedPolicy>,
 }
@@ -32,7 +34,9 @@ impl PolicySwitch {
         // All releases write this text alike, because they parse it.
         let (_, rest) = change.what.split_once("from round ")?;
         let round = RoundId(rest.split(';').next()?.parse().ok()?);
-        Some(Self { from: change.from?, to: change.to?, round, replaced: change.replaced.map(|policy| *policy) })
+        let is_rollback = change.kind != "activation";
+        let replaced = change.replaced.map(|policy| *policy);
+        Some(Self { from: change.from?, to: change.to?, round, is_rollback, replaced })
     }
 }
 

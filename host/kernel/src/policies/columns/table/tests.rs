@@ -21,6 +21,8 @@ const PINNED: &[(&str, u32)] = &[
     ("label.KEY", 8),
     ("label.KEY=VALUES", 8),
     ("number.KEY", 9),
+    ("member.last-ban-ms", 14),
+    ("member.last-ban-end-ms", 14),
 ];
 
 /// A name that a policy can request from a row.

@@ -15,6 +15,12 @@ const SUMS = {
   faults: "Faults",
 };
 
+// The worst standing that differed, on the side that had it.
+function worst({ worst }, side) {
+  if (worst?.side !== side) return null;
+  return html`<p class="muted">Was ${worst.standing} in round ${worst.round}${worst.reason && `: ${worst.reason}`}</p>`;
+}
+
 export function Differences({ report, showNode = nodeName }) {
   const [limit, setLimit] = useState(FIRST_MEMBERS);
   if (report?.waits) return empty("The simulation waits until this super has compiled the policy.");
@@ -27,9 +33,9 @@ export function Differences({ report, showNode = nodeName }) {
   };
   const columns = {
     Node: showNode,
-    Real: (member) => html`${badge(member.standing)} ${count(member.points, "point")}`,
+    Real: (member) => html`${badge(member.standing)} ${count(member.points, "point")} ${worst(member, "baseline")}`,
     "With this policy": (member) => html`${badge(member.shadow_standing)} ${count(member.shadow_points, "point")}
-      <p class="muted">${member.shadow_reason}</p>`,
+      ${worst(member, "candidate") || html`<p class="muted">${member.shadow_reason}</p>`}`,
   };
   const affected = report.members_otherwise ? count(report.members_otherwise, "node") : "no node";
   return html`

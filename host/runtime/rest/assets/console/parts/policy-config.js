@@ -51,6 +51,7 @@ const BUILTINS = {
     "storj-online": "a monthly score with a review",
     "oxen-credit": "credit for downtime",
     "lido-csm": "a comparison with the mean",
+    "fail2ban-repeat": "a longer ban for each repeat",
     "rpc-ban": "a limit on the lag in blocks",
   },
   signing: { "sign-basic": "a limit on the size", "sign-quota": "a daily quota for each author" },

@@ -120,6 +120,7 @@ mod tests {
             outages: None,
             restriction_changed_ms: None,
             operator_windows: None,
+            last_ban: None,
         }
     }
 

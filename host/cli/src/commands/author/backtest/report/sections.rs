@@ -238,13 +238,13 @@ impl Report {
                 Source::History { .. } => format!("{:.8} {}", self.node(&member.node), member.name()),
                 Source::Trace { .. } => self.node(&member.node),
             };
-            let first = member.candidate.first_exclusion.as_ref().or(member.baseline.first_exclusion.as_ref());
+            let worst = self.worst_standing(member);
             vec![
                 node,
                 member.change.name().replace('_', " "),
                 format!("{} -> {}", points(&member.baseline), points(&member.candidate)),
                 format!("{} -> {}", excluded(&member.baseline), excluded(&member.candidate)),
-                first.map_or_else(|| NONE.into(), |(round, reason)| format!("round {}: {reason}", self.round(*round))),
+                worst.map_or_else(|| NONE.into(), |worst| worst.text(["by the baseline", "by the candidate"])),
             ]
         };
 
@@ -257,7 +257,7 @@ impl Report {
         Some(Section {
             title: format!("Changed nodes under {}", entry.label),
             explanation: format!("Baseline -> candidate, with the guard.{more}"),
-            headings: vec!["node", "change", "points", "excluded", "first exclusion"],
+            headings: vec!["node", "change", "points", "excluded", "worst difference"],
             rows: members.iter().take(limit).map(cells).collect(),
             plots: Vec::new(),
             is_list: true,

@@ -1,21 +1,23 @@
 //! Chooses the config of a component that is staged without one.
 //!
-//! A config belongs to its policy's name. A new build gets the config with which that name was active last, also after
-//! a rollback. Its defaults could ban nodes that the operator has chosen to keep.
+//! A config belongs to its policy's name. A new build gets the config with which that name was active last, because
+//! its defaults could ban nodes that the operator has chosen to keep.
+//!
+//! After a rollback within one name, that is the config of the earlier version. The later config may have been the
+//! mistake, so the command only shows it.
 
 use api::view::{PoliciesView, PolicyView, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{field, note};
 use config::builtin;
-use config::json::canonical;
 use kernel::policies::NEUTRAL;
 use kernel::policies::decide::{FaultKind, Slot};
 use kernel::{Digest, Settings};
 use policy::DescribeError;
 use serde_json::Value;
 
-use crate::commands::author::component::{create_engine, rejected};
+use crate::commands::author::component::{canonical_config, create_engine, rejected};
 use crate::commands::operator::policy::status::policies_of_slot;
 use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};
 
@@ -29,6 +31,8 @@ struct NamedConfig {
     /// Canonical JSON.
     config: String,
     is_active: bool,
+    /// Another config of this name, which a rollback has replaced since the last activation.
+    rolled_back: Option<String>,
 }
 
 /// The configs of a slot, one for each name, the latest first.
@@ -64,6 +68,14 @@ pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result
         );
     }
 
+    if let Some(NamedConfig { name, rolled_back: Some(config), .. }) = &found {
+        note(&format!(
+            "note: the version of {} that was rolled back had the config {}; to use it, give it with --policy-config",
+            field(name),
+            field(config)
+        ));
+    }
+
     let Some(found) = found.filter(|found| found.config != DEFAULT_CONFIG) else { return Ok(DEFAULT_CONFIG.into()) };
     note(&format!(
         "note: keeping the {} config of {}: {}; --policy-config '{{}}' resets it",
@@ -78,7 +90,7 @@ impl NamedConfig {
     /// Every cluster has run built-in policies, whose configs spell out their defaults.
     fn is_default(&self) -> bool {
         let is_builtin = builtin::find(&self.name).is_some_and(|builtin| builtin.config == self.config);
-        self.config == DEFAULT_CONFIG || is_builtin && !self.is_active
+        self.rolled_back.is_none() && (self.config == DEFAULT_CONFIG || is_builtin && !self.is_active)
     }
 
     const fn adjective(&self) -> &'static str {
@@ -91,17 +103,23 @@ impl KnownConfigs {
     fn of(policies: &PoliciesView, slot: Slot, switches: Option<&[PolicySwitch]>) -> Result<Self, Failure> {
         let mut known = Self { configs: Vec::new(), is_complete: switches.is_some() };
         if let Some(PolicyView { name: Some(name), component, config, .. }) = &policies.slots.get(slot).active {
-            known.add(name, component, config, true)?;
+            known.add(name, component, config, true, false)?;
         }
 
         // Only `from` is sure to have been active, because a switch can be cancelled.
         let stored = policies_of_slot(policies, slot);
-        for switch in switches.unwrap_or_default().iter().filter(|switch| switch.from != NEUTRAL) {
+        let mut is_rolled_back = true;
+        for switch in switches.unwrap_or_default() {
+            is_rolled_back &= switch.is_rollback;
+            if switch.from == NEUTRAL {
+                continue;
+            }
+
             let in_state = stored.iter().find(|policy| policy.digest == switch.from);
             match (&switch.replaced, in_state) {
                 (Some(ReplacedPolicy { name, component, config }), _)
                 | (None, Some(PolicyView { name: Some(name), component, config, .. })) => {
-                    known.add(name, component, config, false)?;
+                    known.add(name, component, config, false, is_rolled_back)?;
                 }
                 (None, _) => known.is_complete = false,
             }
@@ -110,15 +128,26 @@ impl KnownConfigs {
     }
 
     /// Adds a config, unless its name has a later one.
-    fn add(&mut self, name: &str, component: &str, config: &Value, is_active: bool) -> Result<(), Failure> {
-        if self.configs.iter().any(|later| later.name == name) {
-            return Ok(());
+    fn add(
+        &mut self,
+        name: &str,
+        component: &str,
+        config: &Value,
+        is_active: bool,
+        is_rolled_back: bool,
+    ) -> Result<(), Failure> {
+        let config = canonical_config(config)?;
+        match self.configs.iter_mut().find(|later| later.name == name) {
+            Some(later) if is_rolled_back && later.config != config => _ = later.rolled_back.get_or_insert(config),
+            Some(_) => {}
+            None => self.configs.push(NamedConfig {
+                name: name.into(),
+                component: component.into(),
+                config,
+                is_active,
+                rolled_back: None,
+            }),
         }
-
-        let name = name.to_owned();
-        let config = canonical(&config.to_string())
-            .map_err(|error| Failure::plain(format!("the config of {} cannot be read: {error}", field(&name))))?;
-        self.configs.push(NamedConfig { name, component: component.into(), config, is_active });
         Ok(())
     }
 }
@@ -193,7 +222,7 @@ mod tests {
     fn switch_from(name: &str, number: u32, is_described: bool) -> PolicySwitch {
         let PolicyView { digest, component, config, .. } = stored(name, number);
         let replaced = is_described.then(|| ReplacedPolicy { name: name.into(), component, config });
-        PolicySwitch { from: digest, to: "any".into(), round: RoundId(1), replaced }
+        PolicySwitch { from: digest, to: "any".into(), round: RoundId(1), is_rollback: false, replaced }
     }
 
     fn known(switches: Option<&[PolicySwitch]>) -> (String, bool) {
@@ -209,6 +238,19 @@ mod tests {
     fn a_name_has_the_config_with_which_it_was_active_last() {
         let switches = [("b", 2), ("a", 2), ("b", 1), ("c", 1)].map(|(name, number)| switch_from(name, number, true));
         assert_eq!(known(Some(&switches)), (r#"a{"n":3}b{"n":2}c{"n":1}"#.into(), true));
+    }
+
+    #[test]
+    fn a_rolled_back_config_is_named_until_the_next_activation() {
+        let mut policies = PoliciesView::default();
+        policies.slots.ban.active = Some(stored("a", 1));
+        let rollback = PolicySwitch { is_rollback: true, ..switch_from("a", 2, true) };
+
+        let known = KnownConfigs::of(&policies, Slot::Ban, Some(std::slice::from_ref(&rollback))).unwrap().configs;
+        assert_eq!((&*known[0].config, known[0].rolled_back.as_deref()), (r#"{"n":1}"#, Some(r#"{"n":2}"#)));
+
+        let known = KnownConfigs::of(&policies, Slot::Ban, Some(&[switch_from("a", 3, true), rollback])).unwrap();
+        assert_eq!(known.configs[0].rolled_back, None);
     }
 
     #[test]

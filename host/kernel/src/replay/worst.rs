@@ -1,0 +1,62 @@
+//! The worst standing in which two runs differ for a member. Its last standing would hide a ban that is over.
+
+use alloc::string::String;
+
+use crate::members::Member;
+use crate::{RoundId, Standing};
+
+crate::named_enum! {
+    /// One of two runs that are compared.
+    #[derive(PartialOrd, Ord)]
+    pub enum Side {
+        /// The real cluster, or the baseline of a backtest.
+        Baseline = "baseline",
+        /// The policy that is tried.
+        Candidate = "candidate",
+    }
+}
+
+/// A standing that a member had on one side, while it had a better one on the other.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorstStanding {
+    pub standing: Standing,
+    pub side: Side,
+    /// The first round that the member ended with this standing.
+    pub round: RoundId,
+    /// May be empty.
+    pub reason: String,
+}
+
+impl WorstStanding {
+    /// Compares a member's rows after a round, and stores the worse standing in `worst` if that has none as bad.
+    pub(super) fn update(
+        worst: &mut Option<Self>,
+        round: RoundId,
+        baseline: Option<&Member>,
+        candidate: Option<&Member>,
+    ) {
+        let (Some(baseline), Some(candidate)) = (baseline, candidate) else { return };
+        let (side, member) = match severity(baseline.imposed_standing()).cmp(&severity(candidate.imposed_standing())) {
+            core::cmp::Ordering::Less => (Side::Candidate, candidate),
+            core::cmp::Ordering::Greater => (Side::Baseline, baseline),
+            core::cmp::Ordering::Equal => return,
+        };
+
+        // Of two equal standings, the reader wants to know the candidate's.
+        let standing = member.imposed_standing();
+        if worst.as_ref().is_none_or(|known| (severity(known.standing), known.side) < (severity(standing), side)) {
+            *worst = Some(Self { standing, side, round, reason: member.profile.reason.clone() });
+        }
+    }
+}
+
+/// Orders the standings from the best to the worst.
+pub const fn severity(standing: Standing) -> u8 {
+    match standing {
+        Standing::Good => 0,
+        Standing::Probation => 1,
+        Standing::Warned => 2,
+        Standing::Suspended => 3,
+        Standing::Banned => 4,
+    }
+}
