@@ -55,6 +55,8 @@ struct Dependency {
     name: String,
     /// `None` for a normal dependency.
     kind: Option<String>,
+    /// The accepted versions.
+    req: String,
     optional: bool,
     uses_default_features: bool,
     features: Vec<String>,
@@ -182,13 +184,7 @@ fn features_cure(root: &Crate, dependency: &Crate, next: Option<&Crate>, metadat
 fn write_stand_in(dir: &Path, getrandom: &Crate, metadata: &Metadata) -> Result<String, BuildError> {
     let series: Vec<&str> = getrandom.version.split('.').take(2).collect();
     let folder = format!("{GETRANDOM}-{}", series.join("-"));
-    let mut manifest = format!(
-        "[package]\nname = \"{GETRANDOM}\"\nversion = \"{}\"\nedition = \"2021\"\n\n[features]\n",
-        getrandom.version
-    );
-    for feature in metadata.package(getrandom).into_iter().flat_map(|package| package.features.keys()) {
-        manifest.push_str(&format!("{feature} = []\n"));
-    }
+    let manifest = stand_in_manifest(getrandom, metadata.package(getrandom));
 
     // The author may have edited an earlier copy.
     let path = dir.join(&folder);
@@ -204,4 +200,23 @@ fn write_stand_in(dir: &Path, getrandom: &Crate, metadata: &Metadata) -> Result<
          a lottery from the round's seed.\nAdd this to the end of Cargo.toml, with the first line only once, and build \
          again:\n    [patch.crates-io]\n    {folder} = {{ package = \"{GETRANDOM}\", path = \"{folder}\" }}"
     ))
+}
+
+/// Cargo uses a patch only if it has the version and all requested features of the original.
+fn stand_in_manifest(getrandom: &Crate, original: Option<&Package>) -> String {
+    let version = &getrandom.version;
+    let mut manifest = format!("[package]\nname = \"{GETRANDOM}\"\nversion = \"{version}\"\nedition = \"2021\"\n");
+
+    let mut dependencies = original.into_iter().flat_map(|package| &package.dependencies);
+    if let Some(Dependency { req, .. }) = dependencies.find(|it| it.name == "rand_core" && it.kind.is_none()) {
+        manifest.push_str(&format!("\n[dependencies]\nrand_core = \"{req}\"\n"));
+    }
+
+    // The source asks for `sys_rng`, which older versions lack.
+    let features = original.into_iter().flat_map(|package| package.features.keys()).map(String::as_str);
+    manifest.push_str("\n[features]\n");
+    for feature in features.chain(["sys_rng"]).collect::<BTreeSet<_>>() {
+        manifest.push_str(&format!("{feature} = []\n"));
+    }
+    manifest
 }
