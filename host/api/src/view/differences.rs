@@ -149,12 +149,14 @@ impl PolicyParts<'_> {
             return None;
         }
 
-        let before: Map<String, Value> = serde_json::from_str(self.config).unwrap_or_default();
-        let written: Map<String, Value> = serde_json::from_str(new.config).unwrap_or_default();
+        let before = Config::written(self.config);
+        let written = Config::written(new.config);
         let defaults = Config::of(new, interval_ms).values;
         let mut reset = Vec::new();
         for (key, value) in &before {
-            if !written.contains_key(key) && defaults.get(key) != Some(value) {
+            // An empty table that gets entries is not left out.
+            let is_empty_table = value.as_object().is_some_and(Map::is_empty);
+            if !written.contains_key(key) && !is_empty_table && defaults.get(key) != Some(value) {
                 reset.push(format!("`{}`", plain::shortened(key, VALUE_BYTES)));
             }
         }
@@ -196,6 +198,13 @@ impl Config {
         }
         config.add("", serde_json::from_str(policy.config).unwrap_or_default());
         config
+    }
+
+    /// Only the keys that a config has itself.
+    fn written(json: &str) -> Map<String, Value> {
+        let mut config = Self::default();
+        config.add("", serde_json::from_str(json).unwrap_or_default());
+        config.values
     }
 
     /// The JSON parser limits the depth of tables, and so that of this recursion.

@@ -130,14 +130,14 @@ pub struct DiffersView {
     pub unseen_rounds: u64,
 }
 
-/// A standing that a member had under only one of two policies.
+/// A standing that a member had under one of two policies, while it had a better one under the other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WorstStandingView {
     /// The standing. A ban that a listed member serves as a suspension is `banned`.
     pub standing: Cow<'static, str>,
     /// `candidate` if it had this standing under the simulated policy, `baseline` if under the other one.
     pub side: Cow<'static, str>,
-    /// The first round that it ended with this standing.
+    /// The first round with this difference.
     pub round: u64,
     /// Reason for the standing; null if there is none.
     pub reason: Option<String>,

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::reader::ReaderOptions;
 use super::record::{body_of, reason_of};
-use super::submit::{NO_RECORD_IS_SO_LONG, read_body};
+use super::submit::{LONG_FILE_HINT, read_body};
 use crate::client::pages;
 use crate::client::{decode, query_parameters};
 use crate::failure::Failure;
@@ -62,7 +62,7 @@ struct Gaps {
 
 impl List {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let body = self.file.as_deref().map(|file| read_body(file, NO_RECORD_IS_SO_LONG)).transpose()?;
+        let body = self.file.as_deref().map(|file| read_body(file, LONG_FILE_HINT)).transpose()?;
         let author = self.author.or(self.reader.signer()?.map(|signer| signer.id()));
         let query = query_parameters(&[
             ("author", &author.map(|author| author.to_string())),

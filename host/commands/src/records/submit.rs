@@ -190,7 +190,7 @@ async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, 
 }
 
 /// The hint for a file that is compared with records, and is too long to be one.
-pub(super) const NO_RECORD_IS_SO_LONG: &str =
+pub(super) const LONG_FILE_HINT: &str =
     "no record has such a body; if you recorded the file's digest, name the file with that digest";
 
 /// `hint` is for a file that is too long.

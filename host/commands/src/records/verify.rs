@@ -19,7 +19,7 @@ use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
 use super::saved::{matching_record, rebuild};
 use super::statement::holding_text;
-use super::submit::{NO_RECORD_IS_SO_LONG, read_body};
+use super::submit::{LONG_FILE_HINT, read_body};
 use crate::failure::Failure;
 use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
@@ -85,7 +85,7 @@ impl Verify {
         let body = self
             .body
             .as_deref()
-            .map(|file| read_body(file, NO_RECORD_IS_SO_LONG))
+            .map(|file| read_body(file, LONG_FILE_HINT))
             .transpose()?
             .map(|body| STANDARD.encode(body));
         let is_json = self.output.output == Format::Json;

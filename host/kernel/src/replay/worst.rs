@@ -21,7 +21,7 @@ crate::named_enum! {
 pub struct WorstStanding {
     pub standing: Standing,
     pub side: Side,
-    /// The first round that the member ended with this standing.
+    /// In a shadow, the first round in which the sides differed in this way. In a backtest, the round in which it began.
     pub round: RoundId,
     /// May be empty.
     pub reason: String,

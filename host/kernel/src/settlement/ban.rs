@@ -126,13 +126,14 @@ impl Settings {
 impl State {
     /// Ends the ban of a member that is back, and starts its probation. Does nothing for a member without such a ban.
     pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
+        let stores_last_bans = self.stores_last_bans();
         let Some(member) = self.members.get_mut(&node) else { return };
         let from = member.recorded_standing(self.meta.level);
         if member.hot.standing != Standing::Banned && !member.has_served_ban(self.meta.settled) {
             return;
         }
 
-        if self.meta.level.has(Feature::LastBans) && member.profile.decided_by.is_some() {
+        if stores_last_bans && member.profile.decided_by.is_some() {
             let rounds = member.hot.until.since(member.hot.excluded_at).max(1);
             let length_ms = rounds.saturating_mul(self.meta.settings.interval_ms);
             member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms });
@@ -168,6 +169,22 @@ impl State {
         // Misses from before the ban must not cause another ban.
         if starts_afresh {
             self.clear_memories(Slot::Ban, number, fx);
+        }
+    }
+
+    /// A backtest also tries such a policy on the history of earlier feature levels, at which no cluster could stage it.
+    fn stores_last_bans(&self) -> bool {
+        self.has(Feature::LastBans)
+            || self
+                .active(Slot::Ban)
+                .is_some_and(|(_, row)| row.description.column_features().any(|it| it == Feature::LastBans))
+    }
+
+    /// A ban that was a mistake must not lengthen the next one.
+    pub(crate) fn forget_last_ban(&mut self, node: NodeId, fx: &mut Effects) {
+        if let Some(member) = self.members.get_mut(&node).filter(|member| member.profile.last_ban.is_some()) {
+            member.profile.last_ban = None;
+            fx.store_profile(node, member);
         }
     }
 
@@ -260,6 +277,7 @@ impl State {
         let nodes = self.select_members(nodes)?;
         for node in &nodes {
             self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
+            self.forget_last_ban(*node, fx);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
             self.clear_memories(Slot::Ban, number, fx);
         }
@@ -306,12 +324,17 @@ impl State {
         let affected = self.affected_by_policy(policy, since);
         for (node, is_excluded) in &affected {
             let Some(member) = self.members.get(node) else { continue };
+            // Only a member that is back has this policy's ban as its last one.
+            let has_served = member.hot.standing == Standing::Probation && member.profile.decided_by == Some(policy);
             if *is_excluded {
                 self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
             } else {
                 self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, fx);
             }
             self.clear_memory_of(policy, *node, fx);
+            if has_served {
+                self.forget_last_ban(*node, fx);
+            }
         }
 
         let all = affected.len();
@@ -377,12 +400,6 @@ impl State {
             hot.excluded_at = RoundId(0);
         }
         fx.store_hot(member.profile.number);
-
-        // A ban that was a mistake must not lengthen the next one.
-        if to == Standing::Good && member.profile.last_ban.is_some() {
-            member.profile.last_ban = None;
-            fx.store_profile(node, member);
-        }
 
         if !is_same {
             member.hot.serves_ban = false;

@@ -13,6 +13,21 @@ use crate::build::{Language, read};
 use crate::sources;
 
 const SOURCES_OF_CHANCE: [&str; 3] = ["random", "secrets", "os"];
+/// The names that are assumed after `from random import *`.
+const USUAL_FUNCTIONS: [&str; 12] = [
+    "Random",
+    "seed",
+    "choice",
+    "choices",
+    "randbelow",
+    "randint",
+    "random",
+    "randrange",
+    "sample",
+    "shuffle",
+    "uniform",
+    "urandom",
+];
 /// Functions of these modules that draw nothing.
 const HARMLESS: [&str; 4] = ["random.seed", "random.getstate", "random.setstate", "secrets.compare_digest"];
 
@@ -113,8 +128,16 @@ fn read_import(statement: &str, imported: &mut BTreeMap<String, String>) -> bool
         let words: Vec<&str> = item.split_whitespace().collect();
         let (Some(name), Some(alias)) = (words.first(), words.last()) else { continue };
         let full_name = format!("{prefix}{name}");
-        if full_name.split('.').next().is_some_and(|module| SOURCES_OF_CHANCE.contains(&module)) {
-            imported.insert((*alias).into(), full_name);
+        let Some(module) = SOURCES_OF_CHANCE.into_iter().find(|module| full_name.split('.').next() == Some(module))
+        else {
+            continue;
+        };
+
+        match *alias {
+            "*" => imported.extend(USUAL_FUNCTIONS.map(|name| (name.into(), format!("{module}.{name}")))),
+            // `import os.path` binds the name `os`.
+            _ if alias.contains('.') => _ = imported.insert(module.into(), module.into()),
+            _ => _ = imported.insert((*alias).into(), full_name),
         }
     }
     true
@@ -148,9 +171,10 @@ fn is_in_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_' || c == '.'
 }
 
+/// A name in capitals is a constant.
 fn has_variable(arguments: &str) -> bool {
     let mut words = arguments.split(|c: char| !is_in_name(c));
-    words.any(|word| word != "None" && word.starts_with(|c: char| c.is_alphabetic() || c == '_'))
+    words.any(|word| word != "None" && word.contains(char::is_lowercase) && !word.starts_with(char::is_numeric))
 }
 
 /// Keeps the line breaks. The prefix of a string stays, so an f-string counts as a variable.
@@ -208,6 +232,9 @@ mod tests {
             ("import random\nrandom.seed(42)\nrandom.choice(up)", 3, "random.choice"),
             ("import random\nrandom.Random().choice(up)", 2, "random.Random"),
             ("import random\nrandom.seed(r.seed)\nrandom.SystemRandom()", 3, "random.SystemRandom"),
+            ("from random import *\nchoice(up)", 2, "random.choice"),
+            ("import os.path\nos.urandom(4)", 2, "os.urandom"),
+            ("import random\nrandom.Random(SEED)", 2, "random.Random"),
             ("import secrets\nsecrets.randbelow(5)", 2, "secrets.randbelow"),
             ("from os import urandom\nurandom(4)", 2, "os.urandom"),
         ] {

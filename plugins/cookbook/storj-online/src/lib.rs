@@ -9,15 +9,15 @@
 //! | `windows` | 60 | 1 to 360 | number of complete windows in the period: 60 half-days are 30 days |
 //! | `online_bp` | 6,000 | 0 to 10,000 | lowest score without a suspension, in basis points |
 //! | `grace_secs` | 604,800 | 0 to 31,536,000 | grace period; a review lasts one period longer |
-//! | `disqualify` | false | | whether a low score at the end of the review causes a permanent ban |
-//! | `stray` | true | | whether a member that was never up in a whole period is permanently banned |
+//! | `disqualify` | false | | whether a low score at the end of the review causes the longest ban |
+//! | `stray` | true | | whether a member that was never up in a whole period gets the longest ban |
 //!
 //! - The memory has `4 * (windows + 1) + 12` bytes: 256 for 60 windows. More windows need a cluster setting.
 //! - The current window is not included yet. A window without observations of a member is absent. The period is then
 //!   incomplete and causes no suspension.
 //! - A score of exactly the limit is good: ratios are added with 47 binary digits, rounded up.
 //! - Unknown presences and suspect rounds change nothing.
-//! - A "permanent" ban has the longest allowed length. The host then clears the memory, so the member starts as a new one.
+//! - Where the original bans for good, the ban has the longest allowed length. The host then clears the memory, so the member starts as a new one.
 
 use pingward_sdk::{
     About, BanPolicy, Config, Judgement, Members, Memory, Policy, Presence, Round, Row, Standing, Verdict, reasons,

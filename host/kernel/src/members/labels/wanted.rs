@@ -18,7 +18,7 @@ use crate::policies::columns::Extra;
 use crate::policies::decide::Slot;
 use crate::{NodeId, State};
 
-/// Values that a policy asks for in vain, each as `key=value`.
+/// Values that a policy asks for and no member has, each as `key=value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MissingValues {
     /// No member has them when the policy is staged.
@@ -34,7 +34,7 @@ impl fmt::Display for MissingValues {
         match self {
             Self::AtStaging(_) => write!(f, "the policy asks for {values}, but no node has such a label"),
             Self::Lost(_) => {
-                write!(f, "an active policy asks for {values}, but after this change no node has such a label")
+                write!(f, "a policy asks for {values}, but after this change no node has such a label")
             }
         }
     }
@@ -101,7 +101,10 @@ impl State {
     }
 
     fn lost(&self, changed: &BTreeMap<NodeId, Sources<'_>>) -> Option<MissingValues> {
-        let wanted = wanted_by(Slot::OF_ROUNDS.into_iter().filter_map(|slot| Some(self.active(slot)?.1)));
+        let rows = Slot::OF_ROUNDS.map(|slot| &self.slot(slot).row);
+        let deciding = rows.iter().flat_map(|row| [row.active, row.scheduled.and_then(|next| next.policy)]).flatten();
+        let wanted = wanted_by(deciding.filter_map(|policy| self.policies.get(&policy)));
+
         let before = BTreeSet::from_iter(self.missing(&wanted, &BTreeMap::new()));
         let mut lost = self.missing(&wanted, changed);
         lost.retain(|value| !before.contains(value));

@@ -287,6 +287,7 @@ impl State {
             member.hot.excluded_at = RoundId(0);
             fx.store_hot(member.profile.number);
         }
+        self.forget_last_ban(node, fx);
         Ok(reply)
     }
 }

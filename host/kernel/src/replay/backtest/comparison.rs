@@ -44,24 +44,30 @@ impl ChangedMember<'_> {
         if self.baseline.name.is_empty() { &self.candidate.name } else { &self.baseline.name }
     }
 
-    /// The worst standing that it had for longer, or else earlier, on one side. `None` if only its points differ.
+    /// The first ban that differs, or else the first suspension or warning. `None` if only its points differ.
     pub fn worst_standing(&self) -> Option<WorstStanding> {
-        for standing in [Standing::Banned, Standing::Suspended, Standing::Warned] {
-            let baseline = self.baseline.stays.iter().find(|stay| stay.standing == standing);
-            let candidate = self.candidate.stays.iter().find(|stay| stay.standing == standing);
-            let (side, stay) = match baseline.map(weight).cmp(&candidate.map(weight)) {
+        [Standing::Banned, Standing::Suspended, Standing::Warned].into_iter().find_map(|it| self.first_difference(it))
+    }
+
+    fn first_difference(&self, standing: Standing) -> Option<WorstStanding> {
+        let mut of_baseline = self.baseline.stays.iter().filter(|stay| stay.standing == standing);
+        let mut of_candidate = self.candidate.stays.iter().filter(|stay| stay.standing == standing);
+        loop {
+            let (baseline, candidate) = (of_baseline.next(), of_candidate.next());
+            let (side, stay) = match baseline.map(harshness).cmp(&candidate.map(harshness)) {
                 Ordering::Less => (Side::Candidate, candidate?),
                 Ordering::Greater => (Side::Baseline, baseline?),
+                Ordering::Equal if baseline.is_none() => return None,
                 Ordering::Equal => continue,
             };
             return Some(WorstStanding { standing, side, round: stay.first, reason: stay.reason.clone() });
         }
-        None
     }
 }
 
-const fn weight(stay: &Stay) -> (u64, Reverse<RoundId>) {
-    (stay.rounds, Reverse(stay.first))
+/// The harsher stay begins earlier, or else lasts longer.
+const fn harshness(stay: &Stay) -> (Reverse<RoundId>, u64) {
+    (Reverse(stay.first), stay.rounds)
 }
 
 /// The differences between two scores.

@@ -12,6 +12,8 @@ use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, R
 
 /// Maximum number of samples: about one for each pixel of a plot.
 const MAX_SAMPLES: u64 = 1_000;
+/// Most stays of one standing that are stored for a member. The last one also counts the rounds of all later ones.
+const MAX_STAYS: usize = 32;
 const NO_ROW: u32 = u32::MAX;
 
 /// What the source knows about a node in a round, even if the simulated cluster does not ping it.
@@ -85,13 +87,13 @@ pub struct MemberScore {
     pub unseen_suspended_ms: u64,
     /// The first round that the member ended excluded, with the reason.
     pub first_exclusion: Option<(RoundId, String)>,
-    /// Its time as warned, suspended and banned; a standing that it never had is missing.
+    /// Its first warnings, suspensions and bans, in the order of time.
     pub(super) stays: Vec<Stay>,
     /// Exclusions without a result yet: the standing, and the last time that counts as soon.
     open: Vec<(Standing, u64)>,
 }
 
-/// The rounds that a member ended with one standing.
+/// Consecutive rounds that a member ended with one standing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stay {
     pub standing: Standing,
@@ -119,9 +121,10 @@ impl MemberScore {
     }
 
     fn note_standing(&mut self, standing: Standing, round: RoundId, member: &Member) {
-        match self.stays.iter_mut().find(|stay| stay.standing == standing) {
-            Some(stay) => stay.rounds += 1,
-            None => self.stays.push(Stay { standing, rounds: 1, first: round, reason: member.profile.reason.clone() }),
+        let is_full = self.stays.iter().filter(|stay| stay.standing == standing).count() >= MAX_STAYS;
+        match self.stays.iter_mut().rfind(|stay| stay.standing == standing) {
+            Some(stay) if is_full || stay.first.plus(stay.rounds) == round => stay.rounds += 1,
+            _ => self.stays.push(Stay { standing, rounds: 1, first: round, reason: member.profile.reason.clone() }),
         }
     }
 

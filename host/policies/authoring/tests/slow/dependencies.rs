@@ -74,8 +74,14 @@ fn a_crate_with_random_hashes_builds_with_the_advised_patch() {
     let folder = tempfile::tempdir().unwrap();
     let dir = project_with(folder.path(), "schema");
     add_crate(&dir, "schema", "[dependencies]\nhasher = { path = '../hasher' }\n", "pub use hasher::answer;\n");
-    let source = "pub use getrandom::SysRng;\npub fn answer() -> u16 { getrandom::u32().map_or(0, |bits| bits as u16) }\n";
-    add_crate(&dir, "hasher", "[dependencies]\ngetrandom = { version = '0.4', features = ['std', 'sys_rng'] }\n", source);
+    let source =
+        "pub use getrandom::SysRng;\npub fn answer() -> u16 { getrandom::u32().map_or(0, |bits| bits as u16) }\n";
+    add_crate(
+        &dir,
+        "hasher",
+        "[dependencies]\ngetrandom = { version = '0.4', features = ['std', 'sys_rng'] }\n",
+        source,
+    );
 
     let (cause, lines) = advice(&dir);
     assert!(cause.starts_with("the dependency `schema` ") && cause.ends_with("through hasher → getrandom"), "{cause}");

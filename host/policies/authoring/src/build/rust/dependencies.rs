@@ -144,9 +144,9 @@ impl Metadata {
 }
 
 impl Package {
-    /// Whether a feature turns on one of these dependencies, or a feature of one. Cargo rejects cycles of features.
+    /// Whether a feature turns on one of these dependencies, or a feature of one. `NAME?/FEATURE` turns no dependency on.
     fn turns_on(&self, feature: &str, dependencies: &[&str]) -> bool {
-        let name = feature.trim_start_matches("dep:").split(['/', '?']).next().unwrap_or(feature);
+        let name = feature.trim_start_matches("dep:").split('/').next().unwrap_or(feature);
         let mut implied = self.features.get(feature).into_iter().flatten();
         dependencies.contains(&name) || implied.any(|implied| self.turns_on(implied, dependencies))
     }
