@@ -153,7 +153,7 @@ pub struct DryRunView {
     #[serde(default)]
     #[schema(required = true)]
     pub diff: Vec<Difference>,
-    /// Names the config keys that would return to their defaults.
+    /// What the policy would drop, such as config keys that return to their defaults.
     #[serde(default)]
     #[schema(required = true)]
     pub notes: Vec<String>,

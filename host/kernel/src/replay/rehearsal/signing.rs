@@ -187,7 +187,7 @@ impl fmt::Display for SigningConcern {
             ),
             Self::NoVerdict(fault) => write!(
                 f,
-                "the policy gave no verdict on a recently signed record: {fault}. Validators give it more time, but \
+                "the policy gave no verdict on a recently signed record: {fault}. Validators have no time limit, but \
                  records will be slow. Try it with the command `pingward policy stage signing FILE --dry-run`"
             ),
             Self::NoRecords => f.write_str(

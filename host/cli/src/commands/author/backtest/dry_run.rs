@@ -62,9 +62,13 @@ pub fn dry_run(
     let library = Library::new(history.settings(), Some(api.clone()))?;
     let candidate = library.admit(slot, component, config)?;
     let has_rounds = period.is_given() || first_round.is_some();
-    let differences = if has_rounds { replay(&mut history, &library, &candidate)? } else { None };
+    let run = if has_rounds { replay(&mut history, &library, &candidate)? } else { None };
+    let differences = run.as_ref().and_then(Run::shadow).map(ShadowView::from_dry_run);
 
-    let view = block_on(compare_with_active(api, &candidate.row))?;
+    let mut view = block_on(compare_with_active(api, &candidate.row))?;
+    // Only a run up to the last round ends with the present labels.
+    let state = run.as_ref().map(Run::state).filter(|state| state.meta.settled >= active.last);
+    view.notes.extend(state.and_then(|state| state.missing_label_values(&candidate.row)).map(|it| it.to_string()));
     Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.to_string(), differences, ..view })))
 }
 
@@ -84,13 +88,12 @@ fn on_records(api: &ApiClient, (component, config): (&[u8], &str), period: Perio
     Ok(DryRun::Records(report.json(1_000), report.document(10).text()))
 }
 
-fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Result<Option<ShadowView>, Failure> {
+fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Result<Option<Run>, Failure> {
     let state = history.start_state()?;
     let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
     let run = Run::on_history(state, candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
 
-    let runs = plan.run(vec![run], history, library)?;
-    Ok(runs.first().and_then(|pair| pair.guarded.shadow()).map(ShadowView::from_dry_run))
+    Ok(plan.run(vec![run], history, library)?.pop().map(|pair| pair.guarded))
 }
 
 /// Describes a policy, and what it changes. The history cannot say that: it may end before the last activation.

@@ -64,6 +64,11 @@ impl SigningReport {
         let mut results: Vec<Vec<(Vec<Verdict>, Option<RecordFault>)>> = vec![Vec::new(); batches.len()];
         in_parallel(batches.iter().zip(&mut results).collect(), threads, |(batch, result)| {
             for (candidate, _) in &self.policies {
+                // A policy can be costly, and the baseline has reported its faults.
+                if let Some((verdicts, _)) = result.first().filter(|_| self.is_baseline(candidate.as_ref())) {
+                    result.push((verdicts.clone(), None));
+                    continue;
+                }
                 result.push(match candidate {
                     Some(candidate) => batch
                         .evaluate(&candidate.policy, &candidate.row.config)
@@ -83,6 +88,11 @@ impl SigningReport {
             }
         }
         Ok(())
+    }
+
+    fn is_baseline(&self, policy: Option<&Candidate>) -> bool {
+        let baseline = self.policies.first().and_then(|(baseline, _)| baseline.as_ref());
+        baseline.map(|it| it.digest) == policy.map(|it| it.digest)
     }
 
     fn notes(&self) -> Vec<String> {
