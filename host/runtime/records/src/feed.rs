@@ -1,11 +1,12 @@
 //! Passes each sealed batch that a node has stored to its readers: streams to other nodes, events, and requests that
 //! wait for a record. All readers share one copy in memory. Only a reader that is behind reads the store.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt as _;
-use kernel::records::sealed_batch::{Proofs, SealedBatch};
+use kernel::records::sealed_batch::{Proofs, SealedBatch, SealedRecord};
 use kernel::{Digest, LogIndex};
 use rest::capacity::blocking;
 use store::{Records, StoreError};
@@ -31,15 +32,18 @@ pub struct SealedFeed {
 pub struct SharedBatch {
     batch: SealedBatch,
     proofs: OnceLock<Proofs>,
+    /// The index of each record. Every waiting request searches every new batch.
+    indexes: OnceLock<BTreeMap<Digest, u32>>,
 }
 
 impl SharedBatch {
     fn new(batch: SealedBatch) -> Arc<Self> {
-        Arc::new(Self { batch, proofs: OnceLock::new() })
+        Arc::new(Self { batch, proofs: OnceLock::new(), indexes: OnceLock::new() })
     }
 
     fn find(&self, digest: Digest) -> Option<RecordWithProof> {
-        let (index, _) = (0..).zip(&self.records).find(|(_, record)| record.digest() == digest)?;
+        let indexes = self.indexes.get_or_init(|| self.records.iter().map(SealedRecord::digest).zip(0..).collect());
+        let index = *indexes.get(&digest)?;
         record_with_shared_proofs(self, self.proofs.get_or_init(|| self.batch.proofs()), index)
     }
 }
