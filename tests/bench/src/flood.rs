@@ -2,11 +2,13 @@
 //! with clients that trickle, and with clients that idle. No flood may disturb the rounds, a second client or an operator.
 //!
 //! The flooded super leads a group of three at the start. Each party connects from its own address on loopback.
+//! At the end, [`roles`] measures the memory of every role under floods.
 
 mod client;
 mod network;
 mod reads;
 mod report;
+mod roles;
 mod rounds;
 
 use std::net::Ipv4Addr;
@@ -121,7 +123,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         report::print_row(Encoding::Plain, &flooded);
         floods.push(flooded);
     }
-    Ok(report::print_targets(quiet_rounds, &floods))
+
+    let met = report::print_targets(quiet_rounds, &floods);
+    Ok(roles::run(options, &network, node, &reads, dir.path())? && met)
 }
 
 /// A second client, an operator at the address of the flood, and an operator at another address.
@@ -140,7 +144,9 @@ fn measure_flood(
 ) -> Result<Measurement> {
     let duration = Duration::from_secs(options.seconds);
     let (connections, head_start, probe_time) = match behaviour {
-        Behaviour::Read => (options.connections.into(), HEAD_START, duration.saturating_sub(HEAD_START)),
+        Behaviour::Read | Behaviour::NeverRead => {
+            (options.connections.into(), HEAD_START, duration.saturating_sub(HEAD_START))
+        }
         Behaviour::Trickle | Behaviour::Idle => (HELD_CONNECTIONS, HOLDERS_HEAD_START, duration),
     };
 

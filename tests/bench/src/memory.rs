@@ -39,7 +39,7 @@ const CLIENTS_MIB: f64 = 800.0;
 
 const ROUND_MS: u64 = 2_000;
 /// The number of requests that a node accepts on one HTTP/2 connection.
-const CALLS: usize = 16;
+const CALLS: usize = 100;
 /// The size of a body that a node just accepts.
 const BODY_BYTES: usize = 96 << 10;
 /// The size of a large message that a super accepts from another node.

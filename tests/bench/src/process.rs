@@ -204,6 +204,10 @@ impl SuperProcess {
         io_counter(&self.process.id().to_string(), "write_bytes")
     }
 
+    pub(crate) fn pid(&self) -> u32 {
+        self.process.id()
+    }
+
     /// Peak memory in MiB.
     pub(crate) fn peak_mib(&self) -> Result<f64> {
         peak_mib(self.process.id())
@@ -327,6 +331,11 @@ impl std::iter::Sum for Usage {
 /// The most memory that a process has used.
 pub(crate) fn peak_mib(pid: u32) -> Result<f64> {
     Ok(status_kib(pid, "VmHWM")? / 1_024.0)
+}
+
+/// Lets [`peak_mib`] begin again with the present memory.
+pub(crate) fn reset_peak(pid: u32) -> Result<()> {
+    Ok(std::fs::write(format!("/proc/{pid}/clear_refs"), "5")?)
 }
 
 fn status_kib(pid: u32, name: &str) -> Result<f64> {

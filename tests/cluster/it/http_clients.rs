@@ -114,7 +114,11 @@ fn any_bytes_are_recorded_and_the_stream_continues_any_page_of_the_list() {
         assert_eq!(notary.seal(&[BYTES, ("idempotency-key", &number.to_string())], &body)["signature"], Value::Null);
     }
     let author = NodeKey::from_seed(&[1; 32]).id().to_string();
-    assert_eq!(notary.seal(&[BYTES], &notary.sign(1, b"signed"))["author"], author);
+    assert_eq!(notary.seal(&[BYTES, ("content-encoding", "Identity")], &notary.sign(1, b"signed"))["author"], author);
+    for coding in ["gzip", "identity, br"] {
+        let refusal = notary.post("", &[BYTES, ("content-encoding", coding)], b"\x1f\x8b");
+        assert_eq!((refusal.status, &refusal.json["code"]), (415, &json!("body_encoded")), "{}", refusal.text);
+    }
 
     for body in [vec![0; 65_537], notary.sign(1, &vec![0; 65_537]), vec![0; 100_000]] {
         let refusal = notary.post("", &[BYTES], &body);

@@ -73,6 +73,9 @@ codes! {
         "correct the value that the error names; nothing was done";
     BodyTooLarge "body_too_large" 413 "the body is too large",
         "the body has more bytes than this route accepts", "send less, or split the request into several";
+    BodyEncoded "body_encoded" 415 "a record cannot be submitted with a Content-Encoding",
+        "the node does not decompress a submission, so it would record other bytes than the client means",
+        "send the body uncompressed; to record compressed bytes, leave out the header";
     BodyTruncated "body_truncated" 400 "the body is incomplete",
         "the body has fewer bytes than the request announced", "send the complete request again";
     BodyTimeout "body_timeout" 408 "the body arrived too slowly",

@@ -44,7 +44,7 @@ pub struct LabelRowBody {
 
 /// A number is treated like its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged, expecting = "a label's value must be a text, a number, or null")]
+#[serde(untagged, expecting = "a label's value must be a text or a number")]
 pub enum LabelValue {
     /// Any label.
     Text(String),

@@ -9,9 +9,10 @@ use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, Skip};
 use kernel::members::list::sync::SyncPlan;
 use kernel::round::facts::Condition;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use super::label_table::LabelValue;
 use super::{ListLabelChange, non_empty};
 
 /// The lists of a network.
@@ -118,9 +119,19 @@ pub struct ListRowBody {
     /// Identifies the member within the list, so that it keeps its history under a new URL. The default is host and path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// At most 8, such as `{"country": "DE"}`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    /// At most 8, such as `{"country": "DE"}`. A number is treated like its text.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty", deserialize_with = "read_labels")]
     pub labels: BTreeMap<String, String>,
+}
+
+fn read_labels<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, String>, D::Error> {
+    let labels = BTreeMap::<String, LabelValue>::deserialize(from)?;
+    Ok(labels.into_iter().map(|(key, value)| (key, String::from(&value))).collect())
+}
+
+fn read_label_changes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, Option<String>>, D::Error> {
+    let labels = BTreeMap::<String, Option<LabelValue>>::deserialize(from)?;
+    Ok(labels.into_iter().map(|(key, value)| (key, value.as_ref().map(String::from))).collect())
 }
 
 impl From<ListRowBody> for InputRow {
@@ -262,8 +273,21 @@ pub struct FirstOwnerBody {
 #[serde(deny_unknown_fields)]
 pub struct LabelsBody {
     /// The labels to set; null removes one. Other labels stay. A member has at most 8 besides those of its list.
+    #[serde(deserialize_with = "read_label_changes")]
     pub labels: BTreeMap<String, Option<String>>,
     /// The reason for the change log.
     #[serde(default)]
     pub reason: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_as_a_label_is_its_text() {
+        let row: ListRowBody = serde_json::from_str(r#"{"url":"a","labels":{"tier":1}}"#).unwrap();
+        let change: LabelsBody = serde_json::from_str(r#"{"labels":{"tier":1,"old":null}}"#).unwrap();
+        assert_eq!((&*row.labels["tier"], change.labels["tier"].as_deref()), ("1", Some("1")));
+    }
 }

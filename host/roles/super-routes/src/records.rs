@@ -18,7 +18,7 @@ use kernel::records::filter::RecordFilter;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use rest::Answer;
-use rest::capacity::blocking;
+use rest::capacity::{Reservation, blocking};
 use rest::records::{InIncarnation, PageRequest, RecordReader};
 use rest::watch::{
     After, BATCHES_PER_PAGE, BEFORE_SEALS, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap,
@@ -73,7 +73,7 @@ impl RecordReader for SuperApi {
         })
     }
 
-    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage> {
+    fn page<'a>(&'a self, request: PageRequest, reservation: &'a mut Reservation) -> Answer<'a, RecordsPage> {
         let group = self.part.group.clone();
         Box::pin(async move {
             let ours = group.read(|state| state.meta.cluster.genesis);
@@ -90,6 +90,7 @@ impl RecordReader for SuperApi {
                 return refused("body: a super does not have the bodies of sealed records");
             }
 
+            reservation.acquire().await?;
             blocking(move || super_page(&group, request)).await
         })
     }

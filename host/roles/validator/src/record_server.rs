@@ -34,8 +34,6 @@ use super::signer::Signer;
 
 /// Maximum number of messages that wait for one client.
 const OUTBOUND_CAPACITY: usize = 2;
-/// Maximum size of the answer to a search, bytes. The slowest line needs 6 s for it with its last record.
-const SEARCH_BYTES: usize = 128 << 10;
 /// Maximum number of searches that read the disk at the same time. The others wait, so that signing does not.
 const MAX_SEARCHES: usize = 2;
 /// Maximum time that a fetch waits for a record to be sealed.
@@ -190,7 +188,7 @@ impl RecordServer {
         let permit = Arc::clone(&self.search_permits).acquire_owned().await;
         let page = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            sync.search_store(&query, SEARCH_BYTES)
+            sync.search_store(&query, ::records::SEARCH_BYTES)
         });
 
         let mut page = page.await.map_err(read_failed)?.map_err(read_failed)?;

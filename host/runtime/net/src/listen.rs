@@ -8,6 +8,7 @@
 //! Invariant: dropping the loop's future ends all its connections.
 
 pub mod bodies;
+mod calls;
 pub mod capacity;
 pub mod certificate;
 pub mod http;

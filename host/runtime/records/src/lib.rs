@@ -33,3 +33,4 @@ mod testing;
 mod used_keys;
 
 pub use part::RecordsPart;
+pub use search::SEARCH_BYTES;

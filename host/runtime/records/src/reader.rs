@@ -10,8 +10,8 @@ use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
 use kernel::records::absence::{Absence, Unsearched};
 use kernel::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix};
-use rest::capacity::blocking;
-use rest::records::{InIncarnation, PageRequest, RecordReader};
+use rest::capacity::{Reservation, blocking};
+use rest::records::{InIncarnation, PAGE_BYTES, PageRequest, RecordReader};
 use rest::watch::Source;
 use rest::{Answer, store_failed};
 use store::{Direction, Seek, StoreError};
@@ -19,11 +19,9 @@ use wire::records::{RecordQuery, RecordWithProof, SearchPage};
 
 use self::overtaken::{Reach, wait_for_overtaken};
 use crate::RecordsPart;
+use crate::search::{SEARCH_BYTES, shorten};
 use crate::source::LocalStore;
 use crate::sync::{AskError, RecordSync};
-
-/// Maximum bytes of the records in a page.
-const PAGE_BYTES: usize = 8 << 20;
 
 impl RecordReader for RecordsPart {
     fn complete(&self, prefix: IdPrefix) -> Answer<'_, BTreeSet<Digest>> {
@@ -73,13 +71,13 @@ impl RecordReader for RecordsPart {
         })
     }
 
-    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage> {
+    fn page<'a>(&'a self, request: PageRequest, reservation: &'a mut Reservation) -> Answer<'a, RecordsPage> {
         Box::pin(async move {
             match self.readable()? {
                 Some(sync) => {
                     let listing = Listing::new(sync, request)?;
                     let waiting = wait_for_overtaken(&listing.sync, self.feed.complete_to(), self.ingress.now_ms());
-                    listing.page(waiting.await?).await
+                    listing.page(waiting.await?, reservation).await
                 }
                 None if *self.has_no_validators.borrow() => {
                     Ok(RecordsPage { complete: Some(true), ..RecordsPage::default() })
@@ -175,7 +173,7 @@ impl Listing {
         Ok(Self { sync, request, incarnations: request.incarnation.map_or(known, |genesis| vec![genesis]) })
     }
 
-    async fn page(&self, reach: Reach) -> Result<RecordsPage, Problem> {
+    async fn page(&self, reach: Reach, reservation: &mut Reservation) -> Result<RecordsPage, Problem> {
         let last = self.incarnations.len().saturating_sub(1);
         let has_current = self.incarnations.last() == Some(&self.sync.stores().current().genesis());
         let end = (last, if has_current { reach.last.saturating_add(1) } else { u64::MAX });
@@ -187,7 +185,7 @@ impl Listing {
 
         let is_backward = seek.direction() == Direction::Backward;
         let (SearchPage { mut records, mut has_more, .. }, absence) =
-            self.search(end.min(*seek.key()), is_backward, self.request.limit).await?;
+            self.search(end.min(*seek.key()), is_backward, self.request.limit, reservation).await?;
         if let Some(count) = records.iter().position(|found| self.position_of(found) >= end) {
             records.truncate(count);
             has_more = false;
@@ -195,7 +193,9 @@ impl Listing {
 
         let is_at_an_end = matches!(seek, Seek::After((0, 0))) || is_backward && *seek.key() >= end;
         let has_more_behind = match records.first() {
-            Some(first) if !is_at_an_end => self.search(self.position_of(first), !is_backward, 0).await?.0.has_more,
+            Some(first) if !is_at_an_end => {
+                self.search(self.position_of(first), !is_backward, 0, reservation).await?.0.has_more
+            }
             Some(_) | None => false,
         };
 
@@ -228,6 +228,7 @@ impl Listing {
         (start, sequence): Position,
         is_backward: bool,
         limit: usize,
+        reservation: &mut Reservation,
     ) -> Result<(SearchPage, Absence), Problem> {
         let mut order: Vec<_> = self.incarnations.iter().copied().enumerate().collect();
         order.retain(|(index, _)| if is_backward { *index <= start } else { *index >= start });
@@ -243,7 +244,19 @@ impl Listing {
             let from = if index == start { sequence } else { edge };
             let limit = if bytes > PAGE_BYTES { 0 } else { limit - all.records.len() };
             let query = RecordQuery { genesis, filter: self.request.filter, from, is_backward, limit };
-            let (page, absence) = self.search_incarnation(query).await?;
+            let mut own = self.search_store(query, reservation).await?;
+
+            // Without a filter, the list shows what this node stores.
+            let mut others = Vec::new();
+            if !own.is_complete && query.filter != RecordFilter::default() {
+                // A slow validator must not hold up other lists. Its page is this short, and would end the merged one.
+                shorten(&mut own, SEARCH_BYTES);
+                if query.limit > 0 && bytes <= SEARCH_BYTES {
+                    reservation.release();
+                }
+                others = self.sync.search_validators(&query).await;
+            }
+            let (page, absence) = self.sync.join_pages(&query, own, others);
 
             bytes += page.records.iter().map(RecordWithProof::bytes).sum::<usize>();
             all.records.extend(page.records);
@@ -258,15 +271,13 @@ impl Listing {
         Ok((all, least_certain))
     }
 
-    async fn search_incarnation(&self, query: RecordQuery) -> Result<(SearchPage, Absence), Problem> {
-        let sync = self.sync.clone();
-        let own = blocking(move || sync.search_store(&query, PAGE_BYTES)).await?.map_err(store_failed)?;
-        // Without a filter, the list shows what this node stores.
-        let mut others = Vec::new();
-        if !own.is_complete && query.filter != RecordFilter::default() {
-            others = self.sync.search_validators(&query).await;
+    async fn search_store(&self, query: RecordQuery, reservation: &mut Reservation) -> Result<SearchPage, Problem> {
+        // A search for no records only asks whether there are more.
+        if query.limit > 0 {
+            reservation.acquire().await?;
         }
-        Ok(self.sync.join_pages(&query, own, others))
+        let sync = self.sync.clone();
+        blocking(move || sync.search_store(&query, PAGE_BYTES)).await?.map_err(store_failed)
     }
 
     /// When the oldest stored record of the list was ordered, and the last stored sequence number of its last incarnation.

@@ -9,6 +9,7 @@ use api::problem::{Code, Problem};
 use api::view::{CertificateView, Submitted, header_text, signature_text};
 use axum::Json;
 use axum::extract::{Request, State};
+use axum::http::header::CONTENT_ENCODING;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::limits::RECORD_BODY;
@@ -103,6 +104,7 @@ pub enum Wait {
         (status = 201, body = Submitted, description = "wait=sealed: a quorum has signed or refused it"),
         (status = 401, description = "sign_it"), (status = 403, description = "ask_a_node: supers accept no records"),
         (status = 409, description = "insufficient: the fee is above the balance of the author's wallet; restore_unconfirmed: the cluster has lost history"),
+        (status = 415, description = "body_encoded"),
         (status = 503, description = "no_policy, no_validators, records_full, no_super")))]
 pub async fn submit(
     caller: Caller,
@@ -113,6 +115,7 @@ pub async fn submit(
     request: Request,
 ) -> Result<Response, Problem> {
     let part = &part;
+    reject_encoding(&headers)?;
     // `rest::serve` lets the pages of allowed origins through to this route, but only for signed records.
     let same_site = reject_cross_site(&request);
     let body = body(request, BODY_BYTES).await.map_err(|problem| match problem.code {
@@ -195,6 +198,16 @@ pub async fn submit(
     }
 
     Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+}
+
+/// A record is permanent, so compressed bytes must not become one by mistake.
+fn reject_encoding(headers: &HeaderMap) -> Result<(), Problem> {
+    let mut codings =
+        headers.get_all(CONTENT_ENCODING).iter().flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
+    if codings.all(|coding| coding.trim_ascii().is_empty() || coding.trim_ascii().eq_ignore_ascii_case(b"identity")) {
+        return Ok(());
+    }
+    Err(Problem::of(Code::BodyEncoded))
 }
 
 async fn submit_record(part: &RecordsPart, app: &App, record: Record) -> Result<OrderedRecord, Problem> {

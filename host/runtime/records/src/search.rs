@@ -27,6 +27,9 @@ use crate::sync::RecordSync;
 /// After an upgrade, a search helps to index the stored records for this time. Then it counts as incomplete.
 const INDEX_WAIT: Duration = Duration::from_secs(2);
 
+/// Maximum size of a validator's page for another node, bytes. The slowest line needs 6 s for it with its last record.
+pub const SEARCH_BYTES: usize = 128 << 10;
+
 impl RecordSync {
     /// Searches this node's store. The page ends once its records and proofs have about `max_bytes`. It reads the disk.
     pub fn search_store(&self, query: &RecordQuery, max_bytes: usize) -> Result<SearchPage, StoreError> {
@@ -100,6 +103,20 @@ fn read_page(
 
     page.is_complete = is_indexed;
     Ok(page)
+}
+
+/// Ends a page as a search with this limit would have.
+pub(crate) fn shorten(page: &mut SearchPage, max_bytes: usize) {
+    let mut bytes = 0;
+    let last = page.records.iter().position(|found| {
+        bytes += found.bytes();
+        bytes > max_bytes
+    });
+
+    if let Some(last) = last {
+        page.has_more |= last + 1 < page.records.len();
+        page.records.truncate(last + 1);
+    }
 }
 
 /// The records that are older than all stored ones, if the query's period begins after those.

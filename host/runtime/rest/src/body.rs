@@ -11,7 +11,6 @@ use net::listen::bodies::hold;
 use crate::App;
 use crate::capacity::SMALL_BYTES;
 use crate::compression::{self, CompressedOnce};
-use crate::requester::Requester;
 
 /// An empty body for a 304 or a response to HEAD. For a body of known size, a router would add `Content-Length: 0`,
 /// which is not the length of the full response.
@@ -27,13 +26,8 @@ pub(crate) async fn prepare_body(app: &App, response: Response, wants_gzip: bool
     let (mut head, body) = response.into_parts();
     let mut bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
 
-    let unread = || {
-        Problem::new(Code::Busy, "clients have not yet read earlier responses")
-            .hint("read those responses or close their connections")
-    };
     let is_large = bytes.len() > SMALL_BYTES;
-    let share = is_large.then(|| Requester::current().take(&app.capacity.unsent, bytes.len()).ok_or_else(unread));
-    let share = share.transpose()?;
+    let share = is_large.then(|| app.capacity.take_unsent(bytes.len())).transpose()?;
 
     if compression::is_text(&head.headers) {
         if !head.headers.get_all(header::VARY).iter().any(|name| name == header::ACCEPT_ENCODING.as_str()) {

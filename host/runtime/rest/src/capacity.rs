@@ -4,6 +4,7 @@
 //! core free if the machine has several. Decoding history can take a second, so it has its own limit.
 
 use std::any::Any;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api::problem::{Code, Problem};
@@ -19,7 +20,7 @@ pub const SMALL_BYTES: usize = 64 << 10;
 pub const UNSENT_BYTES: usize = 128 << 20;
 /// Maximum number of open event streams.
 const EVENT_STREAMS: usize = 256;
-/// Maximum number of record streams: each may buffer a batch with its proofs, about 4 MiB.
+/// Maximum number of record streams: each may buffer a batch with its proofs, about 2 MiB.
 const RECORD_STREAMS: usize = 64;
 /// Maximum number of backups in progress: each stores a copy of the state on disk. With two, a stalled download does
 /// not block the daily backup.
@@ -40,6 +41,8 @@ pub struct Capacity {
     pub backups: Shared,
     /// All other work on blocking threads: see [`blocking`].
     short_reads: Shared,
+    /// Pages of records that are being built: see [`Reservation`].
+    record_pages: Shared,
     /// Lists from the state.
     pub lists: ReadLimiter,
     pub history: ReadLimiter,
@@ -66,6 +69,7 @@ impl Capacity {
             record_streams: Shared::new("record streams", RECORD_STREAMS),
             backups: Shared::new("backups", BACKUPS),
             short_reads: Shared::new("short reads", cores.max(MIN_SHORT_READS)),
+            record_pages: Shared::new("pages of records", 1),
             lists: ReadLimiter(Shared::new("reads of lists", cores - 1)),
             history: ReadLimiter(Shared::new("reads of history", cores / 2)),
             explanations: ReadLimiter(Shared::new("explanations", 1)),
@@ -74,11 +78,55 @@ impl Capacity {
             compression: ReadLimiter(Shared::new("compression", cores / 2)),
         }
     }
+
+    /// Takes the memory for a large response of the current request.
+    pub(crate) fn take_unsent(&self, bytes: usize) -> Result<Share, Problem> {
+        Requester::current().take(&self.unsent, bytes).ok_or_else(|| {
+            Problem::new(Code::Busy, "clients have not yet read earlier responses")
+                .hint("read those responses or close their connections")
+        })
+    }
 }
 
 impl Default for Capacity {
     fn default() -> Self {
         Self::new(HttpLimits::REST.connections)
+    }
+}
+
+/// The memory for a page of records, which a request gets before it reads them.
+///
+/// Until its answer exists, a page needs several times its size, and its reads queue behind those of other requests. So
+/// requests take turns, and each keeps its turn until its answer is complete.
+pub struct Reservation {
+    capacity: Arc<Capacity>,
+    max_wait: Duration,
+    bytes: usize,
+    /// The turn, and the share of the unread responses.
+    held: Option<(Share, Share)>,
+}
+
+impl Reservation {
+    /// A reservation for an answer of at most about this size. It holds nothing yet.
+    pub const fn new(capacity: Arc<Capacity>, max_wait: Duration, bytes: usize) -> Self {
+        Self { capacity, max_wait, bytes, held: None }
+    }
+
+    /// Waits for the turn, unless this request has it.
+    ///
+    /// # Errors
+    /// `busy` if that takes too long, or if the answer could not be sent.
+    pub async fn acquire(&mut self) -> Result<(), Problem> {
+        if self.held.is_none() {
+            let turn = wait_for_turn(&self.capacity.record_pages, self.max_wait).await?;
+            self.held = Some((turn, self.capacity.take_unsent(self.bytes)?));
+        }
+        Ok(())
+    }
+
+    /// Lets other requests go first. The caller must hold no more memory than any request may.
+    pub fn release(&mut self) {
+        self.held = None;
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use api::directory::parse_genesis;
 use api::period::Period;
@@ -12,6 +13,7 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
+use kernel::base::limits::RECORD_BODY;
 use kernel::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix, NodeId};
 use serde::Deserialize;
@@ -19,11 +21,15 @@ use store::Seek;
 use utoipa::IntoParams;
 
 use crate::access::OnlyAbout;
+use crate::capacity::{Reservation, blocking};
 use crate::input::{QueryParams, ReadLevel};
 use crate::paging::{self, Cursor, HISTORY_PAGE};
 use crate::short_ids::single;
 use crate::watch::Source;
 use crate::{Answer, App};
+
+/// Maximum bytes of the records in a page.
+pub const PAGE_BYTES: usize = 8 << 20;
 
 /// The records of a node: those in a super's state, or those that a follower or validator stores.
 pub trait RecordReader: Sync {
@@ -32,7 +38,8 @@ pub trait RecordReader: Sync {
 
     fn get(&self, digest: Digest) -> Answer<'_, RecordView>;
 
-    fn page(&self, request: PageRequest) -> Answer<'_, RecordsPage>;
+    /// Acquires the reservation before it reads any record.
+    fn page<'a>(&'a self, request: PageRequest, reservation: &'a mut Reservation) -> Answer<'a, RecordsPage>;
 
     /// Reads the records in the order of their seals, for one stream.
     fn source(&self) -> Box<dyn Source>;
@@ -196,7 +203,11 @@ pub async fn list(
         seek: paging::seek(after.as_deref(), before.as_deref())?,
     };
 
-    Ok(Json(app.context.part.records()?.page(request).await?).into_response())
+    let bytes = PAGE_BYTES.min(request.limit * RECORD_BODY);
+    let mut reservation = Reservation::new(Arc::clone(&app.capacity), app.capacity_timeout(), bytes);
+    let page = app.context.part.records()?.page(request, &mut reservation).await?;
+    // Encoding megabytes would delay the node's other tasks, such as its answer to a ping.
+    blocking(move || Json(page).into_response()).await
 }
 
 /// The author to search for. `reader` is the key of a client that may read only its own records.

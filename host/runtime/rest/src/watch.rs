@@ -39,7 +39,7 @@ mod source;
 /// Path of the route. The metric of response times leaves it out.
 pub const ROUTE: &str = "/v1/records/watch";
 /// Maximum number of records buffered for one client.
-const BUFFERED_RECORDS: usize = 16;
+const BUFFERED_RECORDS: usize = 4;
 /// How often a waiting stream asks whether its node still stores new records.
 const OBSTACLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for a client to read why its stream has failed. Aborting a response discards its unsent bytes.

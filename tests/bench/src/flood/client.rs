@@ -32,6 +32,8 @@ const HOLDER_PAUSE: Duration = Duration::from_secs(1);
 pub(super) enum Behaviour {
     /// Repeats the read.
     Read,
+    /// Asks once, and reads only the head of the answer.
+    NeverRead,
     /// Posts a long body byte by byte, also after a refusal.
     Trickle,
     /// Reads once, and keeps the connection.
@@ -124,6 +126,7 @@ impl Client {
                 loop {
                     let _closed = match behaviour {
                         Behaviour::Read => client.read_until_closed(&counts).await,
+                        Behaviour::NeverRead => client.leave_unread(&counts).await,
                         Behaviour::Trickle => client.hold_until_closed("POST", 50_000, &counts).await,
                         Behaviour::Idle => client.hold_until_closed("GET", 0, &counts).await,
                     };
@@ -131,7 +134,9 @@ impl Client {
                     match behaviour {
                         // A socket can fail without waiting, and this task would then never give up the thread.
                         Behaviour::Read => tokio::task::yield_now().await,
-                        Behaviour::Trickle | Behaviour::Idle => tokio::time::sleep(HOLDER_PAUSE).await,
+                        Behaviour::NeverRead | Behaviour::Trickle | Behaviour::Idle => {
+                            tokio::time::sleep(HOLDER_PAUSE).await
+                        }
                     }
                 }
             });
@@ -147,6 +152,13 @@ impl Client {
             counts.lock().count(response.status());
             while response.body_mut().frame().await.transpose()?.is_some() {}
         }
+    }
+
+    async fn leave_unread(&self, counts: &Mutex<FloodCounts>) -> Result<()> {
+        let mut connection = self.connect().await?;
+        let response = self.send(&mut connection).await?;
+        counts.lock().count(response.status());
+        std::future::pending().await
     }
 
     /// Sends one request, whose body trickles if it has one. Then it waits until the super closes the connection.

@@ -11,7 +11,7 @@ use kernel::base::limits::SIGNED_EXPIRY_MS;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
-use test_cluster::kit::{Process, TIMEOUT, Website, try_until};
+use test_cluster::kit::{Process, Site, TIMEOUT, Website, try_until};
 
 use super::Options;
 use super::reads::Sample;
@@ -36,7 +36,7 @@ const PAYOUT_ROWS: u32 = 1_000;
 pub(super) struct Network {
     pub(super) supers: Vec<SuperProcess>,
     pub(super) samples: Vec<Sample>,
-    _validator: Process,
+    pub(super) validator: (Site, Process),
     _followers: FollowerProcess,
 }
 
@@ -77,7 +77,7 @@ impl Network {
             ("round", round.to_string()),
             ("slot", "reward".to_owned()),
         ];
-        Ok(Self { supers, samples, _validator: validator, _followers: followers })
+        Ok(Self { supers, samples, validator: (site, validator), _followers: followers })
     }
 }
 

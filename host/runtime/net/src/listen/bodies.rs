@@ -13,6 +13,7 @@ use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use super::activity::{Work, WorkGuard};
+use super::calls::CallPlace;
 
 /// The rest of a refused request is discarded for at most this time.
 const DISCARD_TIME: Duration = Duration::from_secs(30);
@@ -42,6 +43,8 @@ pub(super) struct AnswerBody {
     pub(super) call: WorkGuard,
     /// What its bytes count as until they are written.
     pub(super) bytes_count_as: Work,
+    /// Only over HTTP/2.
+    pub(super) place: Option<CallPlace>,
 }
 
 impl HttpBody for AnswerBody {
@@ -50,7 +53,9 @@ impl HttpBody for AnswerBody {
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> PolledFrame {
         let frame = Pin::new(&mut self.body).poll_frame(cx);
-        frame.map_ok(|frame| frame.map_data(|bytes| hold(bytes, self.call.activity.start(self.bytes_count_as))))
+        frame.map_ok(|frame| {
+            frame.map_data(|bytes| hold(bytes, (self.call.activity.start(self.bytes_count_as), self.place.clone())))
+        })
     }
 
     fn is_end_stream(&self) -> bool {

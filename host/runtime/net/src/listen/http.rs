@@ -6,6 +6,7 @@
 //! requests, is disconnected. The module `activity` decides when.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::io::Cursor;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -34,6 +35,7 @@ use tower::ServiceExt as _;
 
 use super::activity::{Activity, Expiry, Work};
 use super::bodies::{AnswerBody, RequestBody};
+use super::calls::{CallPlace, OpenCalls};
 use super::certificate::ServedCertificate;
 use super::half_close::{CurrentRequest, HalfClosable};
 use super::http_gate::{HttpGate, HttpLimits};
@@ -47,8 +49,9 @@ const HEADERS: usize = 64;
 const HEAD_BYTES: usize = 16 << 10;
 /// The first bytes of an HTTP/2 connection. No HTTP/1 request starts with them.
 const HTTP2_PREFACE: &[u8; 3] = b"PRI";
-/// Maximum number of concurrent calls on an API client's HTTP/2 connection.
-const CALLS: u32 = 16;
+/// Maximum number of concurrent calls on an API client's HTTP/2 connection. Clients send this many before they learn
+/// the limit, as RFC 9113 allows.
+const CALLS: u32 = 100;
 /// After this time without a byte, an HTTP/2 peer is pinged.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
 /// Timeout for the peer's answer to that ping.
@@ -120,13 +123,14 @@ fn serve_request(
     router: Router,
     request: Request<Body>,
     activity: &Activity,
+    place: Option<CallPlace>,
 ) -> impl Future<Output = Response> + use<> {
     let call = activity.start(Work::Call);
     let has_other_clients = peer.as_ref().is_some_and(|peer| peer.has_other_clients(request.version()));
     let bytes_count_as = if has_other_clients { Work::Call } else { Work::Unsent };
     async move {
         let response = respond(peer.as_ref(), router, request).await;
-        response.map(|body| Body::new(AnswerBody { body, call, bytes_count_as }))
+        response.map(|body| Body::new(AnswerBody { body, call, bytes_count_as, place }))
     }
 }
 
@@ -261,9 +265,14 @@ where
     let gate = Arc::clone(&peer.gate);
     // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
     let ping_timeout = if peer.is_proxy() { UNREAD_TIMEOUT } else { LONGEST_STALL };
+    let calls = OpenCalls::default();
     let service = service_fn(move |request: Request<Incoming>| {
+        let Some(place) = calls.admit(&peer.gate, peer.address.ip(), &peer.must_close) else {
+            // This reason tells the client that it may repeat the call.
+            return ready(Err(h2::Error::from(h2::Reason::REFUSED_STREAM))).boxed();
+        };
         let router = if is_grpc(&request) { routes.grpc.clone() } else { routes.rest.clone() };
-        serve_request(Some(peer.clone()), router, RequestBody::wrap(request), activity).map(Ok::<_, Infallible>)
+        serve_request(Some(peer.clone()), router, RequestBody::wrap(request), activity, Some(place)).map(Ok).boxed()
     });
 
     let connection = http2_bounded(CALLS).keep_alive_timeout(ping_timeout).serve_connection(TokioIo::new(io), service);
@@ -313,7 +322,7 @@ where
 
     let service = service_fn(move |request: Request<Incoming>| {
         let request = current.track_request(RequestBody::wrap(request));
-        let responding = serve_request(peer.clone(), router.clone(), request, activity);
+        let responding = serve_request(peer.clone(), router.clone(), request, activity, None);
         let current = current.clone();
         let keep_alive = keep_alive.clone();
         async move {

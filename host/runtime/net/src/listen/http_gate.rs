@@ -11,6 +11,7 @@ use std::time::Duration;
 use prometheus_client::metrics::counter::Counter;
 use tokio_util::sync::CancellationToken;
 
+use super::calls::SHARED_CALLS;
 use super::log_overload;
 use super::proxy::TrustedProxies;
 use crate::share::{Client, Share, Shared};
@@ -49,6 +50,7 @@ pub struct HttpGate {
     pub(super) proxies: TrustedProxies,
     connections: Shared,
     handshakes: Shared,
+    calls: Shared,
     /// Connections that were rejected, displaced or silent, for `/metrics`.
     rejected: Counter,
     /// How often the process had no descriptor for a connection.
@@ -60,7 +62,8 @@ impl HttpGate {
     pub fn new(proxies: TrustedProxies, limits: HttpLimits, rejected: Counter) -> Arc<Self> {
         let connections = Shared::new("connections", limits.connections);
         let handshakes = Shared::new("TLS handshakes", HANDSHAKES);
-        Arc::new(Self { limits, proxies, connections, handshakes, rejected, exhausted: AtomicU64::new(0) })
+        let calls = Shared::new("calls over HTTP/2", SHARED_CALLS);
+        Arc::new(Self { limits, proxies, connections, handshakes, calls, rejected, exhausted: AtomicU64::new(0) })
     }
 
     /// The number of open connections.
@@ -75,6 +78,11 @@ impl HttpGate {
             self.count_rejected();
         }
         share
+    }
+
+    /// Accepts one of the [calls](super::calls) that all connections share.
+    pub(super) fn admit_call(&self, from: IpAddr, must_close: &CancellationToken) -> Option<Share> {
+        self.calls.take(self.client(from), 1, must_close)
     }
 
     /// Whether the open connections must get their turn before the next one is accepted.

@@ -185,3 +185,13 @@ async fn a_client_can_finish_a_request_that_is_refused_early() {
         assert_eq!(client.read("/bytes/1").await, Some(1), "{version:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_has_a_hundred_calls_at_once() {
+    let (Client::Http2(sender), _closed) = Client::new(Version::HTTP_2, FAST).await else { panic!("another version") };
+    let began = Instant::now();
+    let calls = (0..100).map(|_| async { Client::Http2(sender.clone()).read("/pause").await });
+
+    assert_eq!(futures_util::future::join_all(calls).await, [Some(3); 100]);
+    assert!(began.elapsed() < 2_000 * SECOND, "a call has waited for another one");
+}
