@@ -139,7 +139,10 @@ async fn measure(options: &Options) -> Result<bool> {
 fn print_head(options: &Options, folder: &Path) {
     let Options { supers, validators, followers, .. } = options;
     println!("{supers} supers, {validators} validators, {followers} followers, files in {}", folder.display());
-    println!(" authors  bytes  clients  sealed/s    p50 ms    p99 ms  records/batch  fdatasync us  us/record  busiest");
+    println!(
+        " authors  bytes  clients  sealed/s    p50 ms    p99 ms  records/batch  fdatasync us  all nodes    busiest"
+    );
+    println!("{:>103}", "processor us per record");
 }
 
 /// The results of one load.
@@ -161,14 +164,16 @@ async fn measure_row(network: &Network, load: Load, folder: &Path) -> Result<Row
     network.wait_until_stored()?;
 
     let cpu = network.cpu_seconds()?.into_iter().zip(cpu_before);
-    let used = cpu.map(|((name, after), (_, before))| (name, after - before));
-    let (busiest, seconds) = used.max_by(|a, b| a.1.total_cmp(&b.1)).context("no node")?;
+    let used: Vec<_> = cpu.map(|((name, after), (_, before))| (name, after - before)).collect();
+    let all_seconds: f64 = used.iter().map(|(_, seconds)| seconds).sum();
+    let (busiest, seconds) = used.into_iter().max_by(|a, b| a.1.total_cmp(&b.1)).context("no node")?;
     let count = sealed.times.count() as f64;
     let record_us = seconds * 1e6 / count;
+    let all_us = all_seconds * 1e6 / count;
     let per_batch = count / network.batches()?.saturating_sub(batches_before) as f64;
 
     println!(
-        "{:>8} {:>6} {:>8} {:>9.0} {:>9.2} {:>9.2} {per_batch:>14.1} {fdatasync:>13.0} {record_us:>10.0}  {busiest}",
+        "{:>8} {:>6} {:>8} {:>9.0} {:>9.2} {:>9.2} {per_batch:>14.1} {fdatasync:>13.0} {all_us:>10.0} {record_us:>10.0}  {busiest}",
         load.authors.name(),
         load.body_bytes,
         load.clients,

@@ -18,6 +18,9 @@ use crate::requester::Requester;
 pub const SMALL_BYTES: usize = 64 << 10;
 /// Maximum size of the large responses that clients have not read yet.
 pub const UNSENT_BYTES: usize = 128 << 20;
+/// The same on other nodes than supers. They often run on small machines, and their largest response is a page of records.
+const SMALL_NODE_UNSENT_BYTES: usize = 32 << 20;
+const UNSENT: &str = "bytes of unread responses";
 /// Maximum number of open event streams.
 const EVENT_STREAMS: usize = 256;
 /// Maximum number of record streams: each may buffer a batch with its proofs, about 2 MiB.
@@ -64,7 +67,7 @@ impl Capacity {
 
         Self {
             requests: Shared::new("requests", requests),
-            unsent: Shared::new("bytes of unread responses", UNSENT_BYTES),
+            unsent: Shared::new(UNSENT, UNSENT_BYTES),
             event_streams: Shared::new("event streams", EVENT_STREAMS),
             record_streams: Shared::new("record streams", RECORD_STREAMS),
             backups: Shared::new("backups", BACKUPS),
@@ -77,6 +80,11 @@ impl Capacity {
             replays: ReadLimiter(Shared::new("replays", 1)),
             compression: ReadLimiter(Shared::new("compression", cores / 2)),
         }
+    }
+
+    /// The capacity of a node that is no super.
+    pub fn of_small_node(connections: usize) -> Self {
+        Self { unsent: Shared::new(UNSENT, SMALL_NODE_UNSENT_BYTES), ..Self::new(connections) }
     }
 
     /// Takes the memory for a large response of the current request.

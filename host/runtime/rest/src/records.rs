@@ -28,8 +28,8 @@ use crate::short_ids::single;
 use crate::watch::Source;
 use crate::{Answer, App};
 
-/// Maximum bytes of the records in a page.
-pub const PAGE_BYTES: usize = 8 << 20;
+/// Maximum bytes of the records in a page. A thousand small ones fit with their proofs.
+pub const PAGE_BYTES: usize = 2 << 20;
 
 /// The records of a node: those in a super's state, or those that a follower or validator stores.
 pub trait RecordReader: Sync {

@@ -212,7 +212,10 @@ impl Base {
         let folder = self.has_folder.then_some(&self.config.data_dir);
         self.access.load_token(&self.config)?;
         let admin = self.access.admin.clone();
-        let capacity = Arc::new(Capacity::new(rest_limits(self.descriptors).connections));
+        let connections = rest_limits(self.descriptors).connections;
+        let is_super = self.config.role == Role::Super;
+        let capacity =
+            Arc::new(if is_super { Capacity::new(connections) } else { Capacity::of_small_node(connections) });
         let app = App { capacity, ..App::new(Arc::clone(context), admin) };
         let routes = app.routers().allow_origins(&self.config.allowed_origins);
 
