@@ -91,11 +91,13 @@ impl HistoryDemand {
         let payout = self.payout_rounds.map(|rounds| with_margin(rounds, PERIOD_MARGIN_DIVISOR));
         let periods =
             [(Purpose::Payout, payout), (Purpose::Statement, self.statement_rounds), (Purpose::Audit, Some(1))];
-        let need = |(purpose, rounds): (Purpose, Option<u64>)| {
-            Some(Need { purpose, rounds: rounds?.saturating_add(keyframe_rounds) })
-        };
 
-        let mut needs: Vec<Need> = periods.into_iter().filter_map(need).collect();
+        let mut needs = Vec::new();
+        for (purpose, rounds) in periods {
+            if let Some(rounds) = rounds {
+                needs.push(Need { purpose, rounds: rounds.saturating_add(keyframe_rounds) });
+            }
+        }
         needs.sort_by_key(|need| core::cmp::Reverse(need.rounds));
         needs
     }
@@ -107,23 +109,30 @@ fn payout_rounds(state: &State) -> Option<u64> {
     let settings = &state.meta.settings;
     let assumed = settings.rounds_in_days(ASSUMED_PERIOD_DAYS);
 
-    let period = |(later, earlier): (&Payout, &Payout)| {
-        let [end_ms, start_ms] = [later, earlier].map(|payout| meta.ordered_ms(payout.index, payout.time_ms));
-        // The time is too long after an outage or a jump of the clock; the count, if rounds have become longer since.
-        let by_time = end_ms.saturating_sub(start_ms) / settings.interval_ms.max(1);
-        by_time.min(later.round.0.saturating_sub(earlier.round.0))
-    };
-    let newest_first = || state.payouts.values().rev();
-    let usual = newest_first().zip(newest_first().skip(1)).take(RECENT_PERIODS).map(period).max().unwrap_or(assumed);
+    let newest_first = state.payouts.values().rev();
+    let recent = newest_first.clone().zip(newest_first.skip(1)).take(RECENT_PERIODS);
+    let usual = recent.map(|(later, earlier)| rounds_between(state, earlier, later)).max().unwrap_or(assumed);
 
     // No limit would be enough for a cluster that has stopped paying.
     let abandoned_after = settings.rounds_in_days(PAYOUT_WAIT_DAYS).max(usual.saturating_mul(2));
-    let open = newest_first().next().map(|last| meta.settled.0.saturating_sub(last.round.0));
+    let open = state.payouts.values().next_back().map(|last| meta.settled.0.saturating_sub(last.round.0));
     match open.filter(|open| *open <= abandoned_after) {
         Some(open) => Some(usual.max(open)),
         None if most_members_expect_payouts(state) => Some(assumed),
         None => None,
     }
+}
+
+/// The time between two payouts, in rounds of the present length.
+fn rounds_between(state: &State, earlier: &Payout, later: &Payout) -> u64 {
+    let meta = &state.meta;
+    let start_ms = meta.ordered_ms(earlier.index, earlier.time_ms);
+    let end_ms = meta.ordered_ms(later.index, later.time_ms);
+
+    // The time is too long after an outage or a jump of the clock; the count, if rounds have become longer since.
+    let by_time = end_ms.saturating_sub(start_ms) / meta.settings.interval_ms.max(1);
+    let by_count = later.round.0.saturating_sub(earlier.round.0);
+    by_time.min(by_count)
 }
 
 /// Any member can set a payout address, so a few of them do not show that the operator pays.
@@ -201,13 +210,19 @@ impl Reach {
         let is_young = is_complete && usage.bytes < space / YOUNG_DIVISOR;
         // Without a rate, deleted rounds mean that not even one round fits.
         let capacity = capacity_rounds.unwrap_or(if is_complete { u64::MAX } else { 0 });
-        let threshold = |rounds| if was_too_low { with_margin(rounds, HYSTERESIS_DIVISOR) } else { rounds };
 
-        let unmet = |is_unmet: &dyn Fn(u64) -> bool| -> Vec<Need> {
-            needs.iter().copied().filter(|need| is_unmet(need.rounds)).collect()
-        };
-        let over_limit = unmet(&|needed| !is_young && capacity < threshold(needed));
-        let refilling = unmet(&|needed| !is_complete && rounds < needed);
+        let mut over_limit = Vec::new();
+        let mut refilling = Vec::new();
+        for need in &needs {
+            let threshold = if was_too_low { with_margin(need.rounds, HYSTERESIS_DIVISOR) } else { need.rounds };
+            if !is_young && capacity < threshold {
+                over_limit.push(*need);
+            }
+            if !is_complete && rounds < need.rounds {
+                refilling.push(*need);
+            }
+        }
+
         let shortfall = if !over_limit.is_empty() {
             Some(Shortfall::LimitTooLow(over_limit))
         } else if !refilling.is_empty() {

@@ -81,10 +81,13 @@ pub struct ForecastColumns {
 
 impl ForecastColumns {
     fn of(member: &Member, state: &State) -> Self {
-        let [down_1h_percent, down_6h_percent, down_24h_percent] =
-            state.forecast(member).map_or([None; 3], |chances| chances.map(|chance| Some(Percent(chance))));
-        let failures_7d = state.past(member).map(Past::failures_in_week);
-        Self { failures_7d, down_1h_percent, down_6h_percent, down_24h_percent }
+        let chances = state.forecast(member).ok();
+        Self {
+            failures_7d: state.past(member).map(Past::failures_in_week),
+            down_1h_percent: chances.map(|chances| Percent(chances.hour)),
+            down_6h_percent: chances.map(|chances| Percent(chances.six_hours)),
+            down_24h_percent: chances.map(|chances| Percent(chances.day)),
+        }
     }
 }
 
@@ -297,7 +300,7 @@ impl NetworkForecast {
         let mut sums = [(0_u64, 0); 3];
         for chances in state.queued().filter_map(|(_, member)| state.forecast(member).ok()) {
             forecasts += 1;
-            for ((sum, at_risk), chance) in sums.iter_mut().zip(chances) {
+            for ((sum, at_risk), chance) in sums.iter_mut().zip(chances.by_horizon()) {
                 *sum += u64::from(chance);
                 *at_risk += u32::from(chance >= MILLION / 2);
             }

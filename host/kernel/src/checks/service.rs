@@ -114,9 +114,7 @@ impl Service {
         let decoded = if self.path.contains('%') { percent_decode(&self.path) } else { None };
         let Some(bytes) = decoded else { return Cow::Borrowed(&self.path) };
 
-        let is_plain = |byte| is_unreserved(byte) || b"/+".contains(&byte);
-        let write = |byte| if is_plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") };
-        Cow::Owned(bytes.into_iter().map(write).collect())
+        Cow::Owned(percent_encode(&bytes))
     }
 
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
@@ -151,21 +149,40 @@ impl Service {
 
 /// Servers decode a path before they resolve it, so no escape may hide a separator, a `..` or a further escape.
 fn is_segment(segment: &str) -> bool {
-    let is_safe = |byte: &u8| !byte.is_ascii_control() && !b"/\\%".contains(byte);
-    segment.bytes().all(|byte| is_unreserved(byte) || b"+%".contains(&byte))
-        && percent_decode(segment)
-            .is_some_and(|bytes| !matches!(*bytes, [] | [b'.'] | [b'.', b'.']) && bytes.iter().all(is_safe))
+    if !segment.bytes().all(|byte| is_unreserved(byte) || b"+%".contains(&byte)) {
+        return false;
+    }
+
+    let Some(bytes) = percent_decode(segment) else { return false };
+    let is_name = !matches!(*bytes, [] | [b'.'] | [b'.', b'.']);
+    is_name && bytes.iter().all(|byte| !byte.is_ascii_control() && !b"/\\%".contains(byte))
+}
+
+/// Escapes only the bytes that a path cannot contain.
+fn percent_encode(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for &byte in bytes {
+        if is_unreserved(byte) || b"/+".contains(&byte) {
+            text.push(char::from(byte));
+        } else {
+            text += &format!("%{byte:02X}");
+        }
+    }
+    text
 }
 
 /// `None` if a `%` is not followed by two hex digits.
 fn percent_decode(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: Option<u8>| char::from(byte?).to_digit(16);
     let mut decoded = Vec::new();
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {
-        let byte =
-            if byte == b'%' { u8::try_from(digit(bytes.next())? * 16 + digit(bytes.next())?).ok()? } else { byte };
-        decoded.push(byte);
+        if byte == b'%' {
+            let high = char::from(bytes.next()?).to_digit(16)?;
+            let low = char::from(bytes.next()?).to_digit(16)?;
+            decoded.push(u8::try_from(high * 16 + low).ok()?);
+        } else {
+            decoded.push(byte);
+        }
     }
     Some(decoded)
 }
@@ -176,13 +193,14 @@ fn normal_name(name: &str) -> String {
 
 /// The last label must begin with a letter, because resolvers read texts such as `127.1` and `0x7f000001` as addresses.
 fn is_dns_name(name: &str) -> bool {
-    let is_label = |label: &str| {
-        (1..=63).contains(&label.len())
-            && label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            && label.trim_matches('-') == label
-    };
     let ends_in_word = name.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_lowercase()));
-    name.len() <= NAME_BYTES && name.split('.').all(is_label) && ends_in_word
+    name.len() <= NAME_BYTES && name.split('.').all(is_dns_label) && ends_in_word
+}
+
+fn is_dns_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && label.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
+        && label.trim_matches('-') == label
 }
 
 /// The machine of a service.
@@ -215,14 +233,20 @@ pub fn text_with_address(text: &str, tried: Option<Ip>) -> String {
     }
 }
 
-/// The schemes of URLs, each with its usual port.
-const SCHEMES: [(&str, Transport, Option<u16>); 6] = [
-    ("http", Transport::Http, Some(80)),
-    ("https", Transport::Https, Some(443)),
-    ("ntp", Transport::Udp, Some(123)),
-    ("tcp", Transport::Tcp, None),
-    ("tls", Transport::Tls, None),
-    ("udp", Transport::Udp, None),
+/// The scheme of a URL.
+struct Scheme {
+    name: &'static str,
+    transport: Transport,
+    usual_port: Option<u16>,
+}
+
+const SCHEMES: [Scheme; 6] = [
+    Scheme { name: "http", transport: Transport::Http, usual_port: Some(80) },
+    Scheme { name: "https", transport: Transport::Https, usual_port: Some(443) },
+    Scheme { name: "ntp", transport: Transport::Udp, usual_port: Some(123) },
+    Scheme { name: "tcp", transport: Transport::Tcp, usual_port: None },
+    Scheme { name: "tls", transport: Transport::Tls, usual_port: None },
+    Scheme { name: "udp", transport: Transport::Udp, usual_port: None },
 ];
 
 /// Host, port and [normal path](Service::normal_path).
@@ -265,23 +289,26 @@ impl Endpoint {
 
     /// Reads a URL. Its port may be left out if the scheme has a usual one.
     pub fn parse_url(text: &str, name: &str) -> Result<Self, ServiceError> {
-        let (scheme, rest) = text.split_once("://").ok_or(ServiceError::Url)?;
-        let scheme = SCHEMES.iter().find(|(known, ..)| known.eq_ignore_ascii_case(scheme));
-        let (_, transport, usual_port) = scheme.ok_or(ServiceError::Scheme)?;
+        let (scheme_name, rest) = text.split_once("://").ok_or(ServiceError::Url)?;
+        let known = SCHEMES.iter().find(|scheme| scheme.name.eq_ignore_ascii_case(scheme_name));
+        let scheme = known.ok_or(ServiceError::Scheme)?;
         if rest.contains(['@', '?', '#']) || rest.contains("://") {
             return Err(ServiceError::Url);
         }
 
         let (address, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let address = match usual_port {
+        let address = match scheme.usual_port {
             _ if address.contains(':') && !address.ends_with(']') => address.into(),
             Some(port) => format!("{address}:{port}"),
             None => return Err(ServiceError::Port),
         };
 
-        let as_url_error = |error| if error == ServiceError::Endpoint { ServiceError::Host } else { error };
-        let mut endpoint = Self::parse(&format!("{address}/{path}"), name).map_err(as_url_error)?;
-        endpoint.service.scheme = Some(*transport);
+        let mut endpoint = match Self::parse(&format!("{address}/{path}"), name) {
+            Ok(endpoint) => endpoint,
+            Err(ServiceError::Endpoint) => return Err(ServiceError::Host),
+            Err(error) => return Err(error),
+        };
+        endpoint.service.scheme = Some(scheme.transport);
         Ok(endpoint)
     }
 
@@ -326,14 +353,16 @@ impl Endpoint {
 
     /// The name of its scheme, if its port is the usual one of that.
     fn scheme_of_usual_port(&self) -> Option<&'static str> {
-        let wanted = (self.service.scheme?, Some(self.service.port));
-        SCHEMES.iter().find(|(_, transport, port)| (*transport, *port) == wanted).map(|(name, ..)| *name)
+        let transport = self.service.scheme?;
+        let port = Some(self.service.port);
+        let scheme = SCHEMES.iter().find(|scheme| scheme.transport == transport && scheme.usual_port == port)?;
+        Some(scheme.name)
     }
 
     /// Its host, port and path, without a usual port. One server has the same place over HTTP and HTTPS, however it is written.
     pub fn place(&self) -> String {
-        let is_usual = |(.., port): &(&str, Transport, Option<u16>)| *port == Some(self.service.port);
-        let address = if SCHEMES.iter().any(is_usual) { self.host.to_string() } else { self.address() };
+        let has_usual_port = SCHEMES.iter().any(|scheme| scheme.usual_port == Some(self.service.port));
+        let address = if has_usual_port { self.host.to_string() } else { self.address() };
         address + self.service.normal_path().as_ref()
     }
 

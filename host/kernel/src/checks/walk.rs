@@ -123,17 +123,28 @@ pub struct DueCheck {
 /// Its last bytes are those of the SHA-256 of `pingward choice` and the secret. A check chooses its sample by them, and
 /// only the same sample for all members can show a [common cause](super::common_cause).
 pub fn seed(secret: &[u8; 16], node: &NodeId) -> Seed {
-    let hash = |label: &[u8], key: &[u8]| {
-        let mut hasher = Hasher::default();
-        hasher.update(label);
-        hasher.update(secret);
-        hasher.update(key);
-        hasher.finish().0
-    };
-
-    let mut seed = hash(b"pingward check", &node.0);
-    seed[OWN_SEED_BYTES..].copy_from_slice(&hash(b"pingward choice", &[])[OWN_SEED_BYTES..]);
+    let mut seed = hash_secret(b"pingward check", secret, &node.0).0;
+    let choice = hash_secret(b"pingward choice", secret, &[]).0;
+    seed[OWN_SEED_BYTES..].copy_from_slice(&choice[OWN_SEED_BYTES..]);
     seed
+}
+
+fn hash_secret(label: &[u8], secret: &[u8; 16], key: &[u8]) -> Digest {
+    let mut hasher = Hasher::default();
+    hasher.update(label);
+    hasher.update(secret);
+    hasher.update(key);
+    hasher.finish()
+}
+
+/// An exchange that failed or was inconclusive, perhaps because this super was delayed.
+#[derive(Clone, Debug)]
+struct DoubtfulExchange {
+    /// The member's position in the queue.
+    position: u32,
+    period_us: Range<u64>,
+    /// The result is void after a longer delay.
+    tolerated_delay_us: u64,
 }
 
 /// One super's checks in one round. Times in µs are from one monotonic clock of the caller.
@@ -159,8 +170,7 @@ pub struct CheckWalk {
     is_on_request: bool,
     /// The periods in which this super was delayed, ascending.
     delays: Vec<Range<u64>>,
-    /// The members whose exchanges failed or were inconclusive: the period of each, and the delay that it tolerates, µs.
-    doubtful: Vec<(u32, Range<u64>, u64)>,
+    doubtful: Vec<DoubtfulExchange>,
     checks: PartialChecks,
 }
 
@@ -369,11 +379,12 @@ impl CheckWalk {
         let Some(began_us) = self.take_began_us(position) else { return };
         result.verdict = result.verdict.at_level(self.plan.level);
 
-        let exchange = began_us..began_us.saturating_add(result.duration_us.into());
+        let period_us = began_us..began_us.saturating_add(result.duration_us.into());
         if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
-            self.doubtful.push((position, exchange, self.plan.timeout_us / VOID_LAG_DIVISOR));
+            let tolerated_delay_us = self.plan.timeout_us / VOID_LAG_DIVISOR;
+            self.doubtful.push(DoubtfulExchange { position, period_us, tolerated_delay_us });
         } else if is_inconclusive(result) {
-            self.doubtful.push((position, exchange, 0));
+            self.doubtful.push(DoubtfulExchange { position, period_us, tolerated_delay_us: 0 });
         }
 
         self.targets.controls.note_result(position, result, is_ipv6_silent);
@@ -442,17 +453,23 @@ impl CheckWalk {
 
     /// Voids the unfinished checks, and those that a delay of this super may have spoiled.
     fn void_delayed_checks(&mut self) {
-        let delay_us = |exchange: &Range<u64>| {
-            let during = self.delays.iter().filter(|delay| delay.start < exchange.end && exchange.start < delay.end);
-            during.map(|delay| delay.end - delay.start).sum::<u64>()
-        };
-        let delayed = self.doubtful.iter().filter(|(_, exchange, tolerated_us)| delay_us(exchange) > *tolerated_us);
-        let delayed = delayed.map(|(at, ..)| *at as usize);
-        let unfinished = self.began_us.iter().enumerate().filter(|(_, began)| began.is_some()).map(|(at, _)| at);
-
-        for position in delayed.chain(unfinished) {
-            self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
+        for exchange in &self.doubtful {
+            if self.delay_during_us(&exchange.period_us) > exchange.tolerated_delay_us {
+                self.checks.columns.set(exchange.position as usize, Verdict::from(HostReason::Busy).into());
+            }
         }
+
+        for (position, began_us) in self.began_us.iter().enumerate() {
+            if began_us.is_some() {
+                self.checks.columns.set(position, Verdict::from(HostReason::Busy).into());
+            }
+        }
+    }
+
+    /// The whole length of this super's delays that overlap a period.
+    fn delay_during_us(&self, period_us: &Range<u64>) -> u64 {
+        let during = self.delays.iter().filter(|delay| delay.start < period_us.end && period_us.start < delay.end);
+        during.map(|delay| delay.end - delay.start).sum()
     }
 }
 

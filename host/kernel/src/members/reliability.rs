@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 pub use forecast::{FailureRate, HORIZON_HOURS, MILLION, Prior};
 use minicbor::{Decode, Encode};
 pub use past::{KEPT_HOURS, Past};
-pub use read::NoForecast;
+pub use read::{Chances, NoForecast};
 
 use crate::base::limits::{BLOCK_MEMBERS, CLOCK_STEADY_MS};
 use crate::members::{Absence, Member, QueueState};

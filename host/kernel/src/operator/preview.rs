@@ -42,6 +42,38 @@ struct Preview<'a> {
     effects: Vec<SettingEffect>,
 }
 
+/// The members in the queue that are up, counted by their last check.
+#[derive(Default)]
+struct LastChecks {
+    passed: u64,
+    failed: u64,
+    /// Members without a service.
+    undeclared: u64,
+    /// Members with a service, but without a result.
+    unchecked: u64,
+}
+
+impl LastChecks {
+    fn of(state: &State) -> Self {
+        let mut counts = Self::default();
+        for member in state.members.values() {
+            if !member.hot.queue_state.is_queued() || !member.hot.trusted_up {
+                continue;
+            }
+            let Some(service) = &member.profile.service else {
+                counts.undeclared += 1;
+                continue;
+            };
+            match service.last_result() {
+                Some(true) => counts.passed += 1,
+                Some(false) => counts.failed += 1,
+                None => counts.unchecked += 1,
+            }
+        }
+        counts
+    }
+}
+
 impl State {
     /// The effects of these changes on members. If the new range of versions excludes this release, that is reported
     /// even if no member is affected.
@@ -95,8 +127,9 @@ impl Preview<'_> {
     fn check_timeout(&mut self) {
         let now = self.now.timeout_ms();
         let next = self.next.timeout_ms();
-        let is_slow = |ms: u64| move |m: &Member| m.hot.queue_state.is_queued() && u64::from(m.hot.rtt_us) > ms * 1_000;
-        let slow = self.state.count_members(is_slow(next));
+        let slow = self
+            .state
+            .count_members(|member| member.hot.queue_state.is_queued() && u64::from(member.hot.rtt_us) > next * 1_000);
         if next >= now || slow == 0 {
             return;
         }
@@ -129,14 +162,7 @@ impl Preview<'_> {
             return;
         }
 
-        let count = |result: Option<Option<bool>>| {
-            let has_result = |member: &Member| member.profile.service.as_ref().map(|data| data.last_result()) == result;
-            self.state.count_members(|m| m.hot.queue_state.is_queued() && m.hot.trusted_up && has_result(m))
-        };
-        let failed = count(Some(Some(false)));
-        let undeclared = count(None);
-        let unchecked = count(Some(None));
-
+        let LastChecks { passed, failed, undeclared, unchecked } = LastChecks::of(self.state);
         let parts = [
             (failed, "failed its last check", "failed their last check"),
             (undeclared, "declares no service", "declare no service"),
@@ -146,7 +172,7 @@ impl Preview<'_> {
             parts.into_iter().filter(|(n, ..)| *n > 0).map(|(n, one, more)| pluralize(&n, one, more)).collect();
 
         let hit = failed + undeclared + unchecked;
-        let has_passed = count(Some(Some(true))) > 0;
+        let has_passed = passed > 0;
         if hit == 0 && has_passed {
             return;
         }
@@ -167,35 +193,23 @@ impl Preview<'_> {
     fn check_versions(&mut self) {
         let now = &self.now.accept_versions;
         let next = &self.next.accept_versions;
-        let is_excluded = |m: &Member| {
-            !m.hot.queue_state.is_out()
-                && !m.is_listed()
-                && now.accepts(m.profile.version)
-                && !next.accepts(m.profile.version)
-        };
-        let excluded = self.state.count_members(is_excluded);
+        let mut versions = self.excluded_versions();
+        let excluded = versions.len() as u64;
         let ours = ProtocolVersion::OURS;
         if now == next || excluded == 0 && next.accepts(ours) {
             return;
         }
 
-        let mut versions: Vec<ProtocolVersion> = self
-            .state
-            .members
-            .values()
-            .filter(|member| is_excluded(member))
-            .map(|member| member.profile.version)
-            .collect();
         versions.sort_unstable();
         versions.dedup();
-        let versions: Vec<String> = versions.iter().map(ToString::to_string).collect();
+        let names: Vec<String> = versions.iter().map(ToString::to_string).collect();
 
-        let mut text = match versions.as_slice() {
+        let mut text = match names.as_slice() {
             [] => String::new(),
             _ => {
                 let round = self.state.first_round_with(next);
                 let queued = self.queued().max(excluded);
-                let versions = versions.join(", ");
+                let versions = names.join(", ");
                 let (speak, are) = if excluded == 1 { ("speaks", "is") } else { ("speak", "are") };
                 format!("{excluded} of {queued} nodes {speak} {versions} and {are} excluded from round {round} on. ")
             }
@@ -204,6 +218,21 @@ impl Preview<'_> {
             text += &format!("Nodes of this release speak {ours}, which is not in the range.");
         }
         self.add(Settings::ACCEPT_VERSIONS, excluded, text.trim_end().into());
+    }
+
+    /// The version of each member that only the new range of versions excludes.
+    fn excluded_versions(&self) -> Vec<ProtocolVersion> {
+        let mut versions = Vec::new();
+        for member in self.state.members.values() {
+            if member.hot.queue_state.is_out() || member.is_listed() {
+                continue;
+            }
+            let version = member.profile.version;
+            if self.now.accept_versions.accepts(version) && !self.next.accept_versions.accepts(version) {
+                versions.push(version);
+            }
+        }
+        versions
     }
 
     fn check_ports(&mut self) {
@@ -291,9 +320,8 @@ impl Preview<'_> {
             return;
         }
 
-        let fuel = |settings: &Settings| settings.policy_limits().scaled(queued, 0, 0).fuel;
-        let now = fuel(&self.now);
-        let next = fuel(&self.next);
+        let now = self.now.policy_limits().scaled(queued, 0, 0).fuel;
+        let next = self.next.policy_limits().scaled(queued, 0, 0).fuel;
         let needed = self.state.meta.policy_usage.unwrap_or_default();
         for (slot, fuel, loss) in [(Slot::Reward, needed.reward_fuel, "paid"), (Slot::Ban, needed.ban_fuel, "judged")] {
             if next < now && fuel > next {

@@ -183,9 +183,15 @@ impl Approvers {
 
     /// The approvers among the earlier signers and those of a proof, and the names of the new ones.
     fn add_signers(&self, earlier: impl Iterator<Item = NodeId> + Clone, proof: &Proof) -> (Vec<NodeId>, String) {
-        let is_new = |approver: &&Approver| earlier.clone().all(|key| key != approver.key);
-        let names: Vec<&str> = self.among(proof.signers()).filter(is_new).map(|a| a.name.as_str()).collect();
-        (self.among(earlier.chain(proof.signers())).map(|approver| approver.key).collect(), names.join(", "))
+        let mut new_names = Vec::new();
+        for approver in self.among(proof.signers()) {
+            if earlier.clone().all(|key| key != approver.key) {
+                new_names.push(approver.name.as_str());
+            }
+        }
+
+        let keys = self.among(earlier.chain(proof.signers())).map(|approver| approver.key).collect();
+        (keys, new_names.join(", "))
     }
 
     fn check_signers(&self, proof: &Proof) -> Result<(), Rejection> {
@@ -211,13 +217,13 @@ impl Approvers {
             });
         }
 
-        let is_invalid = |(at, approver): (usize, &Approver)| {
-            let repeats = |other: &Approver| other.name == approver.name || other.key == approver.key;
-            !is_name(&approver.name) || self.keys.iter().take(at).any(repeats)
-        };
-        if self.keys.iter().enumerate().any(is_invalid) {
-            let what = "the approvers: each needs its own key, and its own name of at most 32 of a-z, 0-9 and -".into();
-            return Err(Rejection::Malformed { what });
+        for (at, approver) in self.keys.iter().enumerate() {
+            let mut earlier = self.keys.iter().take(at);
+            let is_repeated = earlier.any(|other| other.name == approver.name || other.key == approver.key);
+            if !is_name(&approver.name) || is_repeated {
+                let what = "the approvers: each needs its own key, and its own name of at most 32 of a-z, 0-9 and -";
+                return Err(Rejection::Malformed { what: what.into() });
+            }
         }
         Ok(())
     }
@@ -296,7 +302,8 @@ impl State {
         };
 
         let (keys, detail) = approvers.add_signers(row.approvals(), &approval.proof);
-        (row.approvals, row.unused_since) = (Some(keys), self.meta.settled);
+        row.approvals = Some(keys);
+        row.unused_since = self.meta.settled;
         fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
 
         let change =
@@ -320,12 +327,8 @@ impl State {
         decision: Decision<'_>,
         fx: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        // Earlier releases cannot read a list with scopes, or with a later scope.
-        let feature =
-            |scopes: &[Scope]| scopes.iter().map(|scope| scope.feature()).fold(Feature::ChangeApprovals, Ord::max);
-        let is_known =
-            |(new, _): &(Approvers, u64)| new.scopes.as_deref().is_none_or(|scopes| self.has(feature(scopes)));
-        let Some((new, expires_ms)) = proof.approvers(&self.meta.cluster).ok().filter(is_known) else {
+        let signed = proof.approvers(&self.meta.cluster).ok();
+        let Some((new, expires_ms)) = signed.filter(|(new, _)| self.knows_scopes_of(new)) else {
             return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
         };
         if self.meta.approvers.as_ref() == Some(&new) {
@@ -352,6 +355,13 @@ impl State {
             );
         }
         Ok(Reply::Changed { count: 1 })
+    }
+
+    /// Earlier releases cannot read a list with scopes, or with a later scope.
+    fn knows_scopes_of(&self, approvers: &Approvers) -> bool {
+        let Some(scopes) = &approvers.scopes else { return true };
+        let newest = scopes.iter().map(|scope| scope.feature()).fold(Feature::ChangeApprovals, Ord::max);
+        self.has(newest)
     }
 
     /// Removes the list without its signatures, with the requests that its keys have approved.

@@ -73,7 +73,8 @@ impl Difference {
     }
 
     fn at(mut self: Box<Self>, round: RoundId, index: LogIndex) -> Stop {
-        (self.round, self.index) = (round, index);
+        self.round = round;
+        self.index = index;
         Stop::Difference(self)
     }
 }
@@ -167,20 +168,18 @@ pub struct Totals {
 
 impl Totals {
     fn count_command(&mut self, command: &Command, outcome: &Outcome, is_verified: bool) {
-        let is_logged = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Change(_)));
-        let moves_points = || outcome.writes.iter().any(|write| matches!(write, RowWrite::Line(_)));
         self.commands += 1;
         if outcome.reply == Err(Rejection::Forged) {
             self.forgeries += 1;
             return;
         }
 
-        self.operator_commands += u64::from(command.operation().is_some() && is_logged());
+        self.operator_commands += u64::from(command.operation().is_some() && logs_change(outcome));
         self.payouts += u64::from(outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..))));
         self.restores += u64::from(matches!(command, Command::Restore(_)) && outcome.reply.is_ok());
 
-        let claims = u64::from(matches!(command, Command::Claim(_)) && moves_points());
-        let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points());
+        let claims = u64::from(matches!(command, Command::Claim(_)) && moves_points(outcome));
+        let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points(outcome));
         let requests =
             u64::from(matches!(command, Command::Owner(_) | Command::Approve(_)) && !outcome.events.is_empty());
         if is_verified {
@@ -191,6 +190,14 @@ impl Totals {
             self.owner_requests += requests;
         }
     }
+}
+
+fn logs_change(outcome: &Outcome) -> bool {
+    outcome.writes.iter().any(|write| matches!(write, RowWrite::Change(_)))
+}
+
+fn moves_points(outcome: &Outcome) -> bool {
+    outcome.writes.iter().any(|write| matches!(write, RowWrite::Line(_)))
 }
 
 #[derive(Clone, Debug)]
@@ -328,7 +335,8 @@ impl Auditor {
             totals.skipped_rounds += u64::from(self.last_skipped.replace(settle.round) != Some(settle.round));
         }
 
-        (*is_checked, self.totals) = (true, totals);
+        *is_checked = true;
+        self.totals = totals;
         Ok(())
     }
 

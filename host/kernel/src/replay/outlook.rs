@@ -14,7 +14,7 @@ use crate::base::format::format_duration;
 use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
 use crate::policies::decide::{Policy, Slot};
-use crate::replay::simulation::{Rules, SortedLookup, record};
+use crate::replay::simulation::{NextRound, Rules, SortedLookup, record};
 use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{Digest, NodeId, RoundRecord, Standing, State};
 
@@ -55,44 +55,64 @@ pub struct Outlook {
 impl Outlook {
     /// The early warning for a member that is missing; `None` if the policy will neither suspend nor ban it.
     pub fn warning(&self) -> Option<Warning> {
-        let exclusions = self.thresholds.iter().filter(|threshold| threshold.standing.is_excluded());
-        let last = exclusions.clone().next_back();
-        let steps: Vec<String> = exclusions
-            .clone()
-            .map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms)))
-            .collect();
-        let condition = if self.fails_check { "if its checks keep failing" } else { "if it stays away" };
-        let steps = last.map(|_| format!("{condition} it is {}", steps.join(" and ")));
-
-        let hold = match self.lasting_hold() {
-            Some(held) => {
-                Some(format!("the ban policy wants it {held} {condition}, but a guardrail holds this for an operator"))
-            }
-            None => self.held.map(|_| "an operator can allow this earlier".into()),
-        };
-        let future = steps.into_iter().chain(hold).reduce(|steps, hold| format!("{steps}; {hold}"))?;
-
-        // Some policies use strikes for a score. They count misses only if each miss adds one. During a hold, the
-        // misses go beyond the policy's limit.
-        let counts_misses = |last: &&Threshold| {
-            self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
-        };
-        let text = match (last.filter(counts_misses), self.fails_check) {
+        let future = self.describe_future()?;
+        let last = self.exclusions().next_back().filter(|last| self.strikes_count_misses(last));
+        let text = match (last, self.fails_check) {
             (Some(last), true) => format!("{} of {} strikes; {future}", self.strikes, last.strikes),
             (Some(last), false) => format!("{} of {} misses; {future}", self.strikes, last.strikes),
             (None, true) => future,
             (None, false) => format!("the node is missing; {future}"),
         };
+        Some(Warning { text, causes: self.causes(), certificate: None })
+    }
 
-        let cause = |step: &Threshold| {
-            if step.standing == Standing::Banned { WarningCause::Ban } else { WarningCause::Suspension }
-        };
-        let others = [self.held.map(|_| WarningCause::Hold), self.fails_check.then_some(WarningCause::FailedCheck)];
-        Some(Warning {
-            text,
-            causes: exclusions.map(cause).chain(others.into_iter().flatten()).collect(),
-            certificate: None,
-        })
+    /// The thresholds at which the member is suspended or banned.
+    fn exclusions(&self) -> impl DoubleEndedIterator<Item = &Threshold> {
+        self.thresholds.iter().filter(|threshold| threshold.standing.is_excluded())
+    }
+
+    /// The exclusions and the hold in words; `None` if there are neither.
+    fn describe_future(&self) -> Option<String> {
+        let condition = if self.fails_check { "if its checks keep failing" } else { "if it stays away" };
+        let mut parts = Vec::new();
+
+        let steps: Vec<String> = self
+            .exclusions()
+            .map(|step| format!("{} in about {}", step.standing, format_duration(step.in_ms)))
+            .collect();
+        if !steps.is_empty() {
+            parts.push(format!("{condition} it is {}", steps.join(" and ")));
+        }
+
+        if let Some(held) = self.lasting_hold() {
+            parts.push(format!(
+                "the ban policy wants it {held} {condition}, but a guardrail holds this for an operator"
+            ));
+        } else if self.held.is_some() {
+            parts.push("an operator can allow this earlier".into());
+        }
+
+        if parts.is_empty() { None } else { Some(parts.join("; ")) }
+    }
+
+    /// Some policies use strikes for a score. They count misses only if each miss adds one. During a hold, the misses go
+    /// beyond the policy's limit.
+    fn strikes_count_misses(&self, last: &Threshold) -> bool {
+        self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
+    }
+
+    fn causes(&self) -> Vec<WarningCause> {
+        let mut causes = Vec::new();
+        for step in self.exclusions() {
+            causes.push(if step.standing == Standing::Banned { WarningCause::Ban } else { WarningCause::Suspension });
+        }
+        if self.held.is_some() {
+            causes.push(WarningCause::Hold);
+        }
+        if self.fails_check {
+            causes.push(WarningCause::FailedCheck);
+        }
+        causes
     }
 
     /// The held standing, if the member does not reach it within the outlook.
@@ -134,13 +154,11 @@ impl Projection {
     /// Settles rounds until all members that stay away are banned, at most [`OUTLOOK_ROUNDS`]. Stops early at a fault,
     /// a suspect round or a change of policy, or if `has_time` returns `false` after a round.
     pub fn run(mut self, policy: &dyn Policy, mut has_time: impl FnMut() -> bool) -> BTreeMap<NodeId, Outlook> {
-        let start = |member: &Member| Outlook {
-            strikes: member.hot.strikes,
-            fails_check: member.hot.presence == Presence::Down && (member.has_answered() || member.is_listed()),
-            ..Outlook::default()
-        };
-        let mut outlooks: BTreeMap<_, _> =
-            self.away.keys().map(|node| (*node, self.state.members.get(node).map(start).unwrap_or_default())).collect();
+        let mut outlooks = BTreeMap::new();
+        for node in self.away.keys() {
+            let outlook = self.state.members.get(node).map(initial_outlook).unwrap_or_default();
+            outlooks.insert(*node, outlook);
+        }
 
         let start_ms = self.state.meta.settled_ms;
         let mut seed = self.state.meta.settled_digest;
@@ -155,13 +173,15 @@ impl Projection {
             let meta = &self.state.meta;
             let index = meta.applied;
             let now_ms = meta.settled_ms.saturating_add(meta.settings.interval_ms);
-            let outcome = self.state.simulate_round(index, report, (now_ms, seed), Rules::default(), &mut |inputs| {
-                inputs.run(Some(policy), None, "").0
-            });
-            let has_no_fault = |record: &&RoundRecord| record.slots.iter().all(|slot| slot.fault.is_none());
-            let Some(record) = record(&outcome).filter(has_no_fault) else { break };
+            let next = NextRound { index, report, now_ms, seed };
+            let outcome =
+                self.state.simulate_round(next, Rules::default(), &mut |inputs| inputs.run(Some(policy), None, "").0);
+            let Some(record) = record(&outcome) else { break };
+            if record.slots.iter().any(|slot| slot.fault.is_some()) {
+                break;
+            }
 
-            self.note_round(record, (misses, now_ms.saturating_sub(start_ms)), &mut outlooks);
+            self.note_round(record, misses, now_ms.saturating_sub(start_ms), &mut outlooks);
             seed = Digest::of(&seed.0);
             if self.away.is_empty() || self.state.slot(Slot::Ban).row.active != Some(self.policy) || !has_time() {
                 break;
@@ -171,7 +191,7 @@ impl Projection {
     }
 
     /// Adds the results of a round to the outlooks.
-    fn note_round(&mut self, record: &RoundRecord, (misses, in_ms): (u32, u64), all: &mut BTreeMap<NodeId, Outlook>) {
+    fn note_round(&mut self, record: &RoundRecord, misses: u32, in_ms: u64, all: &mut BTreeMap<NodeId, Outlook>) {
         for (number, exception) in record.exceptions.iter().flatten() {
             if let Some(held) = exception.held_standing()
                 && let Some(outlook) = self.state.numbers.get(number).and_then(|node| all.get_mut(node))
@@ -224,7 +244,8 @@ impl Projection {
         }
 
         for row in &meta.seats {
-            let measured = |(code, seats): (&u16, &u8)| if row.seat.is_in(*seats) { *code } else { 0 };
+            let pings = round_trips.iter().zip(&report.answered);
+            let rtt = pings.map(|(code, seats)| if row.seat.is_in(*seats) { *code } else { 0 }).collect();
             report.seats.push(SeatReport {
                 seat: row.seat,
                 reported: true,
@@ -233,13 +254,25 @@ impl Projection {
                 refused: 0,
                 grace_until: row.grace_until,
                 load_rounds: 0,
-                rtt: round_trips.iter().zip(&report.answered).map(measured).collect(),
+                rtt,
             });
         }
 
         report.guard_result = guard::evaluate(&report, state);
         report
     }
+}
+
+fn initial_outlook(member: &Member) -> Outlook {
+    Outlook {
+        strikes: member.hot.strikes,
+        fails_check: member.hot.presence == Presence::Down && (member.has_answered() || member.is_listed()),
+        ..Outlook::default()
+    }
+}
+
+fn is_away(member: &Member) -> bool {
+    member.hot.queue_state.is_queued() && member.hot.presence != Presence::Up
 }
 
 fn will_be_judged(member: &Member) -> bool {
@@ -253,7 +286,6 @@ pub struct AnnouncedWarnings(BTreeMap<NodeId, Standing>);
 impl AnnouncedWarnings {
     /// Forgets the members that are back, or have left the queue.
     pub fn end_outages(&mut self, state: &State) {
-        let is_away = |member: &Member| member.hot.queue_state.is_queued() && member.hot.presence != Presence::Up;
         self.0.retain(|node, _| state.members.get(node).is_some_and(is_away));
     }
 

@@ -83,10 +83,9 @@ impl Rehearsal {
     }
 
     fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
-        let count = |codes: &[u8]| codes.iter().filter(|code| is_excluded(**code)).count();
         let members = &self.0.members;
-        let excluded = count(&self.0.judge(policy).result?.standing);
-        let is_alarming = excluded * 2 > members.len() && excluded > count(&members.standing);
+        let excluded = count_excluded(&self.0.judge(policy).result?.standing);
+        let is_alarming = excluded * 2 > members.len() && excluded > count_excluded(&members.standing);
         Ok(if is_alarming { Some(Concern::ExcludesMost { excluded, members: members.len() }) } else { None })
     }
 
@@ -95,10 +94,9 @@ impl Rehearsal {
         let rows = members.presence.iter().zip(&members.standing);
         let is_payable: Vec<bool> =
             rows.map(|(seen, standing)| *seen == presence::UP && !is_excluded(*standing)).collect();
-        let pays = |reward: &Reward| reward.points.iter().zip(&is_payable).any(|(points, is)| *is && *points > 0);
 
         let reward = self.0.reward(policy).result?;
-        if pays(&reward) || self.saves_up(&reward, &is_payable) {
+        if pays_anyone(&reward, &is_payable) || self.saves_up(&reward, &is_payable) {
             return Ok(None);
         }
 
@@ -107,7 +105,7 @@ impl Rehearsal {
         pay_day.round.number = PAY_DAY_ROUND;
         pay_day.round.now_ms = PAY_DAY_MS;
         // A fault is not one of the last round. The simulated rounds have a pay day too, and report it.
-        if pay_day.reward(policy).result.is_ok_and(|reward| pays(&reward)) {
+        if pay_day.reward(policy).result.is_ok_and(|reward| pays_anyone(&reward, &is_payable)) {
             return Ok(None);
         }
 
@@ -122,6 +120,14 @@ impl Rehearsal {
         let rows = self.0.memory.chunks(row_bytes).zip(reward.memory.chunks(row_bytes));
         rows.zip(is_payable).any(|((before, after), is)| *is && before != after)
     }
+}
+
+fn pays_anyone(reward: &Reward, is_payable: &[bool]) -> bool {
+    reward.points.iter().zip(is_payable).any(|(points, is_payable)| *is_payable && *points > 0)
+}
+
+fn count_excluded(standings: &[u8]) -> usize {
+    standings.iter().filter(|standing| is_excluded(**standing)).count()
 }
 
 fn is_excluded(standing: u8) -> bool {

@@ -18,7 +18,7 @@ use crate::members::Member;
 use crate::members::admission::Terms;
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Fault, Slot, presence};
-use crate::replay::simulation::{Decide, Rules, SortedLookup, record};
+use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{
     Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, OperateOnce, Operation, Outcome, Points,
@@ -127,6 +127,36 @@ pub struct RoundDifference {
     pub fault: Option<Fault>,
 }
 
+/// A settlement that the real state has accepted.
+struct RealSettlement<'a> {
+    settle: &'a Settle,
+    /// The real queue before the settlement, which is the order of the report's members.
+    order: &'a [NodeId],
+    /// The digest of the settlement before it.
+    seed: Digest,
+    outcome: &'a Outcome,
+}
+
+/// A round as one of the two states has settled it.
+struct SettledRound<'a> {
+    record: &'a RoundRecord,
+    outcome: &'a Outcome,
+    /// The queue before the settlement, which is the order of the record's members.
+    queue: &'a [NodeId],
+}
+
+impl<'a> SettledRound<'a> {
+    /// `None` if the command settled no round.
+    fn of(outcome: &'a Outcome, queue: &'a [NodeId]) -> Option<Self> {
+        Some(Self { record: record(outcome)?, outcome, queue })
+    }
+
+    /// Points issued less points taken.
+    fn points(&self) -> Points {
+        self.record.points.iter().fold(Points::ZERO, |sum, points| sum.plus(Points(*points)))
+    }
+}
+
 impl Shadow {
     /// Starts a shadow from `state`, the cluster's state after any log entry. In the simulation, `policy` decides from
     /// the next settlement on. It takes over the active policy's memory under the same conditions as in a real
@@ -220,23 +250,22 @@ impl Shadow {
         let order = self.real.queue.clone();
         let seed = self.real.meta.settled_digest;
         let outcome = self.real.replay(index, command);
-        let settle = if let Command::Settle(settle) = command { Some(settle) } else { None };
-        match (command, settle) {
-            // An over-claim is rejected but still costs a penalty, so it has an effect.
-            (Command::Claim(claim), _) if matches!(outcome.reply, Err(Rejection::Overclaim { .. })) => {
-                self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(claim.clone()));
-                None
-            }
-            _ if outcome.reply.is_err() => {
-                self.simulated.meta.applied = index;
-                None
-            }
-            (_, Some(settle)) => self.settle(index, settle, (&order, seed), &outcome, decide),
-            (other, _) => {
-                self.apply_other(index, other);
-                None
-            }
+
+        // An over-claim is rejected but still costs a penalty, so it has an effect.
+        if matches!(command, Command::Claim(_)) && matches!(outcome.reply, Err(Rejection::Overclaim { .. })) {
+            self.simulated.apply_in(Mode::Simulated, index, command);
+            return None;
         }
+        if outcome.reply.is_err() {
+            self.simulated.meta.applied = index;
+            return None;
+        }
+
+        let Command::Settle(settle) = command else {
+            self.apply_other(index, command);
+            return None;
+        };
+        self.settle(index, RealSettlement { settle, order: &order, seed, outcome: &outcome }, decide)
     }
 
     /// Applies a command other than a settlement to the simulation. Skips an operator's choice of a policy for the
@@ -293,24 +322,24 @@ impl Shadow {
     fn settle(
         &mut self,
         index: LogIndex,
-        settle: &Settle,
-        (order, seed): (&[NodeId], Digest),
-        real: &Outcome,
+        real: RealSettlement<'_>,
         decide: &mut Decide<'_>,
     ) -> Option<(RoundDifference, Outcome)> {
+        let RealSettlement { settle, order, seed, outcome } = real;
         self.rejoin_members(index, settle, order);
+
         let queue = self.simulated.queue.clone();
         let mut report = settle.report.reorder(order, &queue);
         self.simulated.complete_report(&mut report, &self.real);
-        let simulated =
-            self.simulated.simulate_round(index, report, (settle.now_ms, seed), self.rules, &mut |inputs| {
-                let mut simulated = decide(inputs);
-                copy_machine_fault(&settle.ban, &mut simulated.ban);
-                copy_machine_fault(&settle.reward, &mut simulated.reward);
-                simulated
-            });
+        let next = NextRound { index, report, now_ms: settle.now_ms, seed };
+        let simulated = self.simulated.simulate_round(next, self.rules, &mut |inputs| {
+            let mut simulated = decide(inputs);
+            copy_machine_fault(&settle.ban, &mut simulated.ban);
+            copy_machine_fault(&settle.reward, &mut simulated.reward);
+            simulated
+        });
 
-        for (old, new) in real.replaced_keys() {
+        for (old, new) in outcome.replaced_keys() {
             let row = self.tally.members.remove(&old);
             self.tally.members.extend(row.map(|row| (new, row)));
             if self.unlisted.remove(&old) {
@@ -318,7 +347,9 @@ impl Shadow {
             }
         }
 
-        let round = self.compare((record(real)?, real, order), (record(&simulated)?, &simulated, &queue));
+        let real_round = SettledRound::of(outcome, order)?;
+        let simulated_round = SettledRound::of(&simulated, &queue)?;
+        let round = self.compare(&real_round, &simulated_round);
         if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
             self.tally.rollback_round = Some(round.round);
         }
@@ -329,11 +360,13 @@ impl Shadow {
     /// removed only in the simulation. The log has no join for them, because they never left in reality.
     fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
         let settled = self.simulated.meta.settled;
-        let is_over = |member: &Member| member.hot.queue_state.is_out() && member.active_ban(settled).is_none();
         let mut members = SortedLookup::new(self.simulated.members.iter());
-        let up = order.iter().zip(&settle.report.presence).filter(|(_, code)| **code == presence::UP);
-        let returning: Vec<&NodeId> =
-            up.map(|(node, _)| node).filter(|node| members.get(node).is_none_or(is_over)).collect();
+        let mut returning = Vec::new();
+        for (node, code) in order.iter().zip(&settle.report.presence) {
+            if *code == presence::UP && members.get(node).is_none_or(|member| may_rejoin(member, settled)) {
+                returning.push(node);
+            }
+        }
         drop(members);
 
         for node in returning {
@@ -347,31 +380,44 @@ impl Shadow {
         }
     }
 
-    fn compare(
-        &mut self,
-        (real, real_outcome, real_queue): (&RoundRecord, &Outcome, &[NodeId]),
-        (simulated, simulated_outcome, simulated_queue): (&RoundRecord, &Outcome, &[NodeId]),
-    ) -> RoundDifference {
-        let mut real_paid = SortedLookup::new(real_queue.iter().zip(&real.points));
-        let mut simulated_paid = SortedLookup::new(simulated_queue.iter().zip(&simulated.points));
-        let sum = |paid: &[i64]| paid.iter().fold(Points::ZERO, |sum, points| sum.plus(Points(*points)));
-        let real_points = sum(&real.points);
-        let simulated_points = sum(&simulated.points);
+    /// Adds a round to the tally, and returns its differences.
+    fn compare(&mut self, real: &SettledRound<'_>, simulated: &SettledRound<'_>) -> RoundDifference {
+        let call = simulated.record.slots.iter().find(|part| part.slot == self.slot);
         let mut round = RoundDifference {
-            round: real.round,
+            round: real.record.round,
             differing_points: 0,
             differing_standings: 0,
-            real_points,
-            simulated_points,
-            fault: simulated.slots.iter().find(|part| part.slot == self.slot).and_then(|part| part.fault.clone()),
+            real_points: real.points(),
+            simulated_points: simulated.points(),
+            fault: call.and_then(|part| part.fault.clone()),
         };
+        self.compare_members(real, simulated, &mut round);
 
+        let tally = &mut self.tally;
+        tally.rounds += 1;
+        tally.suspect += u64::from(real.record.guard_result.is_suspect());
+        if round.differing_points + round.differing_standings > 0 {
+            tally.differing_rounds += 1;
+            tally.first.get_or_insert(round.round);
+        }
+
+        tally.real.add(&self.real, real.record, real.outcome, round.real_points, self.slot);
+        tally.simulated.add(&self.simulated, simulated.record, simulated.outcome, round.simulated_points, self.slot);
+        if let Some(fault) = &round.fault {
+            tally.fault = Some((round.round, fault.clone()));
+        }
+        round
+    }
+
+    /// Counts the members that differ in `round`, and updates their rows in the tally.
+    fn compare_members(&mut self, real: &SettledRound<'_>, simulated: &SettledRound<'_>, round: &mut RoundDifference) {
+        let mut real_paid = SortedLookup::new(real.queue.iter().zip(&real.record.points));
+        let mut simulated_paid = SortedLookup::new(simulated.queue.iter().zip(&simulated.record.points));
         let mut real_members = SortedLookup::new(self.real.members.iter());
         let mut simulated_members = SortedLookup::new(self.simulated.members.iter());
         while let Some(node) = real_members.next_key().into_iter().chain(simulated_members.next_key()).min() {
-            let of = |paid: Option<&i64>| Points(paid.copied().unwrap_or_default());
-            let real_points = of(real_paid.get(&node));
-            let simulated_points = of(simulated_paid.get(&node));
+            let real_points = Points(real_paid.get(&node).copied().unwrap_or_default());
+            let simulated_points = Points(simulated_paid.get(&node).copied().unwrap_or_default());
             let real_member = real_members.get(&node);
             let simulated_member = simulated_members.get(&node);
             let has_same_standing =
@@ -390,7 +436,7 @@ impl Shadow {
 
             self.tally.differing_members += u64::from(!known);
             let row = self.tally.members.entry(node).or_insert(MemberDifference {
-                first: real.round,
+                first: round.round,
                 real: None,
                 simulated: None,
                 reason: String::new(),
@@ -401,28 +447,17 @@ impl Shadow {
             });
             row.real = real_member.map(|member| member.hot.standing);
             row.simulated = simulated_member.map(|member| member.hot.standing);
-            WorstStanding::update(&mut row.worst, real.round, real_member, simulated_member);
+            WorstStanding::update(&mut row.worst, round.round, real_member, simulated_member);
             row.reason = simulated_member.map_or_else(String::new, |member| member.profile.reason.clone());
             row.real_points = row.real_points.plus(real_points);
             row.simulated_points = row.simulated_points.plus(simulated_points);
             row.unobserved_rounds += u64::from(is_unobserved(real_member, simulated_member, &self.real.meta));
         }
-
-        let tally = &mut self.tally;
-        tally.rounds += 1;
-        tally.suspect += u64::from(real.guard_result.is_suspect());
-        if round.differing_points + round.differing_standings > 0 {
-            tally.differing_rounds += 1;
-            tally.first.get_or_insert(real.round);
-        }
-
-        tally.real.add(&self.real, real, real_outcome, real_points, self.slot);
-        tally.simulated.add(&self.simulated, simulated, simulated_outcome, simulated_points, self.slot);
-        if let Some(fault) = &round.fault {
-            tally.fault = Some((real.round, fault.clone()));
-        }
-        round
     }
+}
+
+fn may_rejoin(member: &Member, settled: RoundId) -> bool {
+    member.hot.queue_state.is_out() && member.active_ban(settled).is_none()
 }
 
 /// A policy that a busy super could not run fails in the simulation too. Otherwise it would differ from itself.
@@ -438,11 +473,14 @@ fn copy_machine_fault<T>(real: &SlotDecision<T>, simulated: &mut SlotDecision<T>
 
 /// Whether the member was not pinged in a round because it is banned in reality, but not in the simulation.
 fn is_unobserved(real: Option<&Member>, simulated: Option<&Member>, meta: &Meta) -> bool {
-    let is_banned = |member: &Member| member.hot.standing == Standing::Banned;
+    let (Some(real), Some(simulated)) = (real, simulated) else { return false };
+    if real.hot.standing != Standing::Banned || simulated.hot.standing == Standing::Banned {
+        return false;
+    }
+
     // In the round of the ban itself the member was still pinged.
-    real.filter(|real| !real.stays_away_after_ban(meta))
-        .is_some_and(|real| is_banned(real) && real.hot.queue_state.is_out() && real.hot.left_at < meta.settled)
-        && simulated.is_some_and(|simulated| !is_banned(simulated))
+    let has_left = real.hot.queue_state.is_out() && real.hot.left_at < meta.settled;
+    has_left && !real.stays_away_after_ban(meta)
 }
 
 impl ShadowTotals {

@@ -31,6 +31,15 @@ pub struct Rules {
     pub accepts: bool,
 }
 
+/// What a simulation needs to settle a round.
+pub(crate) struct NextRound {
+    /// The log index of the settlement.
+    pub(crate) index: LogIndex,
+    pub(crate) report: Report,
+    pub(crate) now_ms: u64,
+    pub(crate) seed: Digest,
+}
+
 impl State {
     /// Applies a command of history. The state changes as in [`State::apply`], but the outcome must not be stored,
     /// because its writes are incomplete.
@@ -86,36 +95,30 @@ impl State {
     pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
             let presence = report.presence(at);
-            let real_member = || real.members.get(node);
+
             // If the same suspension is due in reality too, the report shows whether the follower asked.
-            let is_due_too = |other: &Member| {
-                other.hot.excluded_at == member.hot.excluded_at && other.asks_to_return(self.meta.settled, presence)
-            };
             if member.asks_to_return(self.meta.settled, presence)
-                && real_member().is_some_and(|other| !is_due_too(other))
+                && let Some(real_member) = real.members.get(node)
+                && (real_member.hot.excluded_at != member.hot.excluded_at
+                    || !real_member.asks_to_return(self.meta.settled, presence))
             {
                 report.return_requests.set(at);
             }
 
             // Otherwise a milder policy would never judge a dead member that the real one has banned.
             if presence == Presence::Unknown
-                && real_member().is_some_and(|other| other.stays_away_after_ban(&real.meta))
+                && real.members.get(node).is_some_and(|other| other.stays_away_after_ban(&real.meta))
                 && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
             {
-                (*code, *facts) = (Presence::Down.code(), fact::ABSENT);
+                *code = Presence::Down.code();
+                *facts = fact::ABSENT;
             }
         }
     }
 
     /// Decides and settles the next round.
-    pub(crate) fn simulate_round(
-        &mut self,
-        index: LogIndex,
-        mut report: Report,
-        (now_ms, seed): (u64, Digest),
-        rules: Rules,
-        decide: &mut Decide<'_>,
-    ) -> Outcome {
+    pub(crate) fn simulate_round(&mut self, round: NextRound, rules: Rules, decide: &mut Decide<'_>) -> Outcome {
+        let NextRound { index, mut report, now_ms, seed } = round;
         if rules.ignores_guard {
             report.guard_result.causes = 0;
         }
@@ -171,14 +174,6 @@ impl Report {
     pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
         let mut positions = SortedLookup::new(order.iter().zip(0..));
         let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();
-        let new_position = |at: u32| {
-            let node = order.get(at as usize)?;
-            u32::try_from(queue.binary_search(node).ok()?).ok()
-        };
-
-        fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
-            old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
-        }
 
         let mut returns = Bits::zeros(queue.len());
         for (at, old) in old_positions.iter().enumerate() {
@@ -187,11 +182,18 @@ impl Report {
             }
         }
 
-        let addresses = self.addresses.iter();
+        let mut addresses = Vec::new();
+        for address in &self.addresses {
+            if let Some(index) = new_position(address.index, order, queue) {
+                addresses.push(Indexed { index, value: address.value.clone() });
+            }
+        }
+
         let seats = self.seats.iter().map(|seat| {
             let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
             crate::round::SeatReport { rtt, ..seat.clone() }
         });
+        let checks = self.checks.as_ref().map(|checks| checks.select(queue.len(), |at| *old_positions.get(at)?));
 
         let mut report = Self {
             round: self.round,
@@ -201,18 +203,11 @@ impl Report {
             pinged: column(&self.pinged, &old_positions, 0),
             answered: column(&self.answered, &old_positions, 0),
             data: column(&self.data, &old_positions, 0),
-            addresses: addresses
-                .filter_map(|address| {
-                    Some(Indexed { index: new_position(address.index)?, value: address.value.clone() })
-                })
-                .collect(),
+            addresses,
             return_requests: returns,
             seats: seats.collect(),
             guard_result: self.guard_result,
-            checks: self
-                .checks
-                .as_ref()
-                .map(|checks| Box::new(checks.select(queue.len(), |at| *old_positions.get(at)?))),
+            checks: checks.map(Box::new),
             excuses: None,
         };
 
@@ -223,6 +218,18 @@ impl Report {
         }
         report
     }
+}
+
+/// The position in `queue` of the member at `old_position` in `order`.
+fn new_position(old_position: u32, order: &[NodeId], queue: &[NodeId]) -> Option<u32> {
+    let node = order.get(old_position as usize)?;
+    let position = queue.binary_search(node).ok()?;
+    u32::try_from(position).ok()
+}
+
+/// A column in the new order. Members without an old position get `missing`.
+fn column<T: Copy>(from: &[T], old_positions: &[Option<usize>], missing: T) -> Vec<T> {
+    old_positions.iter().map(|old| old.and_then(|at| from.get(at).copied()).unwrap_or(missing)).collect()
 }
 
 /// The record of the round that a command settled.

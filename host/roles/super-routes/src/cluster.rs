@@ -15,7 +15,7 @@ use axum::http::StatusCode;
 use config::{self, PeerAddress};
 use kernel::base::limits::REASON_BYTES;
 use kernel::members::is_printable;
-use kernel::{Command, Digest, NodeId, OperateOnce, Operation, Rejection, Reply};
+use kernel::{AuthMethod, Command, Digest, NodeId, OperateOnce, Operation, Rejection, Reply};
 use raft::{ChangeError, GroupError, RefusalCode};
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 use rest::parameters::NoBody;
@@ -60,21 +60,28 @@ pub async fn add(
     JsonBody(body): JsonBody<AddBody>,
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
     let node: NodeId = parse_id("node", &body.node)?;
-    let wrong = |why: &str| Problem::new(Code::BadJson, format!("address: {why}"));
-    let address = config::parse_address(&body.address).map_err(|why| wrong(&why.to_string()))?;
-    if address.key.is_some_and(|key| key != node) {
-        return Err(wrong("its key differs from `node`"));
-    }
-    let address = PeerAddress { key: None, ..address }.to_string();
+    let address = parse_super_address(&body.address, node)?;
 
     let method = by.operator.method();
-    let check = move |state: &kernel::State| {
-        let moves = state.meta.seats.iter().any(|seat| seat.holder.node == node);
-        if moves { Ok(()) } else { state.check_admits_supers(method) }
-    };
-    app.read(app.await_linearizable().await?, check).await?.body?;
+    let freshness = app.await_linearizable().await?;
+    app.read(freshness, move |state| check_may_add(node, method, state)).await?.body?;
 
     change_group(&app, by, StatusCode::CREATED, node, MembershipChange::Add { key: node, address }.into()).await
+}
+
+/// The address without a key, as the group stores it.
+fn parse_super_address(text: &str, node: NodeId) -> Result<String, Problem> {
+    let address = config::parse_address(text).map_err(|why| Problem::new(Code::BadJson, format!("address: {why}")))?;
+    if address.key.is_some_and(|key| key != node) {
+        return Err(Problem::new(Code::BadJson, "address: its key differs from `node`"));
+    }
+    Ok(PeerAddress { key: None, ..address }.to_string())
+}
+
+fn check_may_add(node: NodeId, method: AuthMethod, state: &kernel::State) -> Result<(), Rejection> {
+    // A super that has a seat only moves to another address.
+    let has_seat = state.meta.seats.iter().any(|seat| seat.holder.node == node);
+    if has_seat { Ok(()) } else { state.check_admits_supers(method) }
 }
 
 /// Makes a learner a voter.
@@ -134,12 +141,16 @@ pub async fn state(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Agreed>, Problem> {
-    let summarize = |state: &kernel::State| Agreed {
+    let freshness = app.await_freshness(query.level()).await?;
+    app.read_limited(freshness, &app.capacity.counts, summarize_state).await
+}
+
+fn summarize_state(state: &kernel::State) -> Agreed {
+    Agreed {
         applied: state.meta.applied.0,
         round: nonzero_round(state.meta.settled),
         digest: state.digest().to_string(),
-    };
-    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.counts, summarize).await
+    }
 }
 
 async fn change_group(
@@ -180,10 +191,12 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
     let request = Digest::of(describe_change(&change).as_bytes());
     let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
 
-    let read_stored = move |state: &kernel::State| {
-        (state.answered_request(&key).cloned(), state.answered_request(&target_key).cloned())
-    };
-    let (answered, begun) = app.read(app.await_linearizable().await?, read_stored).await?.body;
+    let stored = app.read(app.await_linearizable().await?, move |state| {
+        let answered = state.answered_request(&key).cloned();
+        let begun = state.answered_request(&target_key).cloned();
+        (answered, begun)
+    });
+    let (answered, begun) = stored.await?.body;
     if let Some(answered) = answered {
         if answered.request != request {
             return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
@@ -192,25 +205,35 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
         return stored_replica(&answered.reply);
     }
 
-    let group = &app.part.group;
-    let store = |key, replica| {
-        let operation = Operation::StoreGroupChange { replica };
-        let operate = by.decide(operation, String::new(), group.now_ms());
-        group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate })))
-    };
-
-    let target = match (begun, group.change_target(&change.change)) {
+    let target = match (begun, app.part.group.change_target(&change.change)) {
         (Some(begun), _) => Some(stored_replica(&begun.reply)?),
-        (None, Some(target)) => Some(stored_replica(&store(target_key, target).await??)?),
+        (None, Some(target)) => {
+            let reply = store_replica(app, by, target_key, request, target).await??;
+            Some(stored_replica(&reply)?)
+        }
         (None, None) => None,
     };
     let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
 
     // The change was made. A super that has removed itself can no longer store the answer.
-    if let Err(error) = store(key, replica).await {
+    if let Err(error) = store_replica(app, by, key, request, replica).await {
         tracing::debug!(%error, "the answer to a change of the group is not stored");
     }
     Ok(replica)
+}
+
+/// Stores a replica number in the replicated state, as the answer to `request` under the idempotency key `key`.
+async fn store_replica(
+    app: &App,
+    by: &ChangeAuthor,
+    key: Digest,
+    request: Digest,
+    replica: u64,
+) -> Result<Result<Reply, Rejection>, GroupError> {
+    let group = &app.part.group;
+    let operation = Operation::StoreGroupChange { replica };
+    let operate = by.decide(operation, String::new(), group.now_ms());
+    group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }))).await
 }
 
 fn stored_replica(reply: &Reply) -> Result<u64, Problem> {
@@ -274,7 +297,16 @@ fn change_problem(error: ChangeError) -> Problem {
 /// All members, ordered by replica number.
 fn member_views(members: &[raft::Member], part: &supernode::SuperPart, state: &kernel::State) -> Vec<MemberView> {
     let is_leader_known = members.iter().any(|member| member.leader);
-    let view = |member: &raft::Member| MemberView {
+    members.iter().map(|member| member_view(member, is_leader_known, part, state)).collect()
+}
+
+fn member_view(
+    member: &raft::Member,
+    is_leader_known: bool,
+    part: &supernode::SuperPart,
+    state: &kernel::State,
+) -> MemberView {
+    MemberView {
         node: member.key.to_string(),
         name: name_of(state, &member.key).or_else(|| non_empty(&member.name)),
         address: member.address.clone(),
@@ -288,7 +320,5 @@ fn member_views(members: &[raft::Member], part: &supernode::SuperPart, state: &k
         problem: member.problem.clone(),
         snapshot_failure: member.snapshot_failure.clone(),
         in_rounds: member.seat.map(|seat| !part.seats_outside_rounds(state).contains(&seat)),
-    };
-
-    members.iter().map(view).collect()
+    }
 }

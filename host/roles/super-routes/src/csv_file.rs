@@ -44,17 +44,24 @@ pub fn lines<'a>(
     header: Option<impl IntoIterator<Item = &'a str>>,
     rows: impl IntoIterator<Item = impl IntoIterator<Item = String>>,
 ) -> Result<Bytes, Problem> {
-    let write = || -> Result<Vec<u8>, csv::Error> {
-        let mut writer = csv::Writer::from_writer(Vec::new());
-        header.into_iter().try_for_each(|header| writer.write_record(header))?;
-        rows.into_iter().try_for_each(|row| writer.write_record(row))?;
-        writer.into_inner().map_err(|error| error.into_error().into())
-    };
-
-    write().map(Bytes::from).map_err(|error| {
+    write_lines(header, rows).map(Bytes::from).map_err(|error| {
         tracing::error!(%error, "cannot write CSV");
         Problem::of(Code::Internal)
     })
+}
+
+fn write_lines<'a>(
+    header: Option<impl IntoIterator<Item = &'a str>>,
+    rows: impl IntoIterator<Item = impl IntoIterator<Item = String>>,
+) -> Result<Vec<u8>, csv::Error> {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    if let Some(header) = header {
+        writer.write_record(header)?;
+    }
+    for row in rows {
+        writer.write_record(row)?;
+    }
+    writer.into_inner().map_err(|error| error.into_error().into())
 }
 
 /// Some lines of a file, and the position at which more follow.

@@ -46,7 +46,7 @@ use last_failure::{read_last_failure, round_to_search};
 use rest::access::Caller;
 use store::{Store, StoreError};
 pub use stored::StoredChecks;
-use stored::{RecentRound, StoredRound, read_member_grounds, reasons_of};
+use stored::{Others, RecentRound, StoredRound, read_member_grounds, reasons_of};
 use supernode::outages::OutageReader;
 use supernode::read_state::ReadState;
 
@@ -208,7 +208,7 @@ pub fn explain(
     let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
-    let (outages, outages_7d) = outages::read(&outage_reader, store)?;
+    let outages = outages::read(&outage_reader, store)?;
     let claims = claims::read(store, node)?;
 
     // In a suspect round, the ban policy sees only the members that answered.
@@ -218,7 +218,7 @@ pub fn explain(
 
     let ban_reason = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
     let ban_policy = policy_part(store, &stored, Slot::Ban, ban_reason)?;
-    let reward_policy = policy_part(store, &stored, Slot::Reward, stored.reward.map(|(_, reason)| reason))?;
+    let reward_policy = policy_part(store, &stored, Slot::Reward, stored.reward.map(|reward| reward.reason))?;
     let check_policy = policy_part(store, &stored, Slot::Check, Some(0))?;
 
     if let Some(round) = cluster.read_state(|state| round_to_search(&node, state)) {
@@ -247,11 +247,7 @@ pub fn explain(
     // The answer of a policy that failed a check is stored, but had no effect.
     let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
-        let pool_entry = state.pool_entry(&node);
-        let in_pool = (state.check_mode() != CheckMode::Off).then_some(pool_entry.is_some());
-        let shows_endpoint = member.is_listed() || in_pool.is_some_and(|in_pool| in_pool || shows_addresses);
-        let endpoint = member.profile.endpoint().filter(|_| shows_endpoint);
-        let pool_return = state.pool_return_round(&member).filter(|_| in_pool == Some(false));
+        let pool = PoolPlace::of(&node, &member, shows_addresses, state);
 
         Explanation {
             node: node.to_string(),
@@ -273,14 +269,9 @@ pub fn explain(
             }),
             exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
             reward_policy,
-            points: stored.reward.map(|(points, _)| points),
+            points: stored.reward.map(|reward| reward.points),
             moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
-            others: stored.others.map(|(hits, moves)| OthersHit {
-                warned: hits.warned,
-                suspended: hits.suspended,
-                banned: hits.banned,
-                moves: moves.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
-            }),
+            others: stored.others.map(|others| others_view(&others, shows_others, state)),
             now: Situation {
                 state: StateView::of(&node, &member, latest_checks.as_ref(), state),
                 warning: observation.warning().map(|warning| warning.text),
@@ -289,16 +280,16 @@ pub fn explain(
                 refused: observation.refusal.as_ref().and_then(|refusal| refusal.limit.clone()),
                 refusal: observation.refusal.clone().map(|it| RefusalView { code: it.code.into(), reason: it.reason }),
                 checks: latest_checks,
-                in_pool,
-                old_in_pool: pool_entry.is_some_and(|entry| entry.is_old),
-                endpoint: endpoint.map(|endpoint| endpoint.to_string()),
-                pool_return_round: pool_return.map(|round| round.0),
+                in_pool: pool.is_in_pool,
+                old_in_pool: pool.is_old,
+                endpoint: pool.endpoint,
+                pool_return_round: pool.return_round.map(|round| round.0),
                 ..situation_of((&node, &member), latest, settled, outlook, caller, state)
             },
             reliability: ReliabilityView::of(state.members.get(&node).unwrap_or(&member), with_bans, state),
             ban_rounds: stored.ban_rounds,
-            outages,
-            outages_7d,
+            outages: outages.latest,
+            outages_7d: outages.last_week,
             claims: claims::view(&claims, (node, &member), state),
             last_incident: stored.incident.map(Into::into),
             cause: None,
@@ -319,6 +310,42 @@ pub fn explain(
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
+}
+
+/// A member's place in the pool, as far as the reader may see it.
+struct PoolPlace {
+    /// `None` if checks are off.
+    is_in_pool: Option<bool>,
+    is_old: bool,
+    endpoint: Option<String>,
+    /// Set only while the member is outside the pool.
+    return_round: Option<RoundId>,
+}
+
+impl PoolPlace {
+    fn of(node: &NodeId, member: &Member, shows_addresses: bool, state: &State) -> Self {
+        let entry = state.pool_entry(node);
+        let is_in_pool = (state.check_mode() != CheckMode::Off).then_some(entry.is_some());
+
+        let shows_endpoint = member.is_listed() || is_in_pool.is_some_and(|is_in_pool| is_in_pool || shows_addresses);
+        let endpoint = member.profile.endpoint().filter(|_| shows_endpoint);
+
+        Self {
+            is_in_pool,
+            is_old: entry.is_some_and(|entry| entry.is_old),
+            endpoint: endpoint.map(|endpoint| endpoint.to_string()),
+            return_round: state.pool_return_round(member).filter(|_| is_in_pool == Some(false)),
+        }
+    }
+}
+
+fn others_view(others: &Others, shows_others: bool, state: &State) -> OthersHit {
+    OthersHit {
+        warned: others.hits.warned,
+        suspended: others.hits.suspended,
+        banned: others.hits.banned,
+        moves: others.named.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
+    }
 }
 
 fn has_later_namesake(member: &Member, state: &State) -> bool {

@@ -21,16 +21,17 @@ pub(crate) mod summary;
 
 use api::problem::{Code, Problem};
 use api::text::format_utc;
-use api::view::{HistoryLinks, MoveView, NodeDetail, NodeObservation, successor};
+use api::view::{Cause, HistoryLinks, MemberChecks, MoveView, NodeDetail, NodeObservation, successor};
 use axum::extract::State;
-use kernel::NodeId;
 use kernel::State as Cluster;
 use kernel::members::admission::{AdmissionError, KeyStatus};
+use kernel::{Digest, Move, NodeId, RoundId};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use serde::Serialize;
-use store::MoveKey;
+use store::{MoveKey, Store, StoreError};
+use supernode::group::Group;
 use supernode::incident::{read_ban_cause, read_cause};
 use utoipa::ToSchema;
 
@@ -58,47 +59,68 @@ pub async fn node(
     let observations = Observations::read(&app, caller)?;
     let freshness = app.await_freshness(query.level()).await?;
 
-    let mut earlier_checks = None;
-    if let Some(round) = app.peek(move |state| round_to_search(&node, state)).await? {
-        let group = app.part.group.clone();
-        let stored = app.history(
-            Freshness::LOCAL,
-            move |store| read_last_failure(&group, store, &node, round),
-            |checks, _| checks,
-        );
-        // The detail is needed most when a super is in trouble, so it comes without this check rather than not at all.
-        match stored.await {
-            Ok(read) => earlier_checks = read.body,
-            Err(problem) => tracing::warn!(%node, ?problem, "cannot read the last failed check"),
-        }
-    }
-
-    let detail = app.read(freshness, move |state| {
-        let observation = NodeObservation { earlier_checks, ..observations.with_service(&node, state) };
-        let other = || observations.others(state).remove(&node);
-        match state.members.get(&node) {
-            Some(member) => {
-                let detail = NodeDetail::of(&node, member, &observation, state);
-                let is_unchecked = member.ban(state.meta.settled).is_some() && !state.runs_again(member);
-                let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
-                Ok((ban_round, (state.member_tag(&node), detail)))
-            }
-            None => other()
-                .map(|other| (None, (None, NodeDetail::of_other(&node, other, &observation, state))))
-                .ok_or_else(|| unknown_node(&node, state)),
-        }
-    });
-    let (ban_round, mut read) = detail.await?.transpose()?.split();
+    let earlier_checks = read_earlier_checks(&app, node).await?;
+    let read = app.read(freshness, move |state| FoundNode::of(&node, &observations, earlier_checks, state));
+    let ReadResponse { freshness, applied, body: mut found } = read.await?.transpose()?;
 
     // A banned follower is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
-    if let Some(round) = ban_round {
+    if let Some(round) = found.ban_round {
         let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
         if let Ok(ReadResponse { body: Some(cause), .. }) = stored.await {
-            read.body.1.cause = Some(cause);
+            found.detail.cause = Some(cause);
         }
     }
 
-    Ok(Tagged::uncached(read))
+    Ok(Tagged::uncached(ReadResponse { freshness, applied, body: (found.tag, found.detail) }))
+}
+
+/// The failed checks for which a member waits outside the pool.
+async fn read_earlier_checks(app: &App, node: NodeId) -> Result<Option<MemberChecks>, Problem> {
+    let Some(round) = app.peek(move |state| round_to_search(&node, state)).await? else { return Ok(None) };
+
+    let group = app.part.group.clone();
+    let stored =
+        app.history(Freshness::LOCAL, move |store| read_last_failure(&group, store, &node, round), |checks, _| checks);
+
+    // The detail is needed most when a super is in trouble, so it comes without this check rather than not at all.
+    match stored.await {
+        Ok(read) => Ok(read.body),
+        Err(problem) => {
+            tracing::warn!(%node, ?problem, "cannot read the last failed check");
+            Ok(None)
+        }
+    }
+}
+
+/// The part of a node's details that the state has.
+struct FoundNode {
+    detail: NodeDetail,
+    /// Only members have a tag.
+    tag: Option<Digest>,
+    /// The round of the member's ban, if the record of that ban has a better cause than `detail`.
+    ban_round: Option<RoundId>,
+}
+
+impl FoundNode {
+    fn of(
+        node: &NodeId,
+        observations: &Observations,
+        earlier_checks: Option<MemberChecks>,
+        state: &Cluster,
+    ) -> Result<Self, Problem> {
+        let observation = NodeObservation { earlier_checks, ..observations.with_service(node, state) };
+
+        let Some(member) = state.members.get(node) else {
+            let other = observations.others(state).remove(node).ok_or_else(|| unknown_node(node, state))?;
+            let detail = NodeDetail::of_other(node, other, &observation, state);
+            return Ok(Self { detail, tag: None, ban_round: None });
+        };
+
+        let detail = NodeDetail::of(node, member, &observation, state);
+        let is_unchecked = member.ban(state.meta.settled).is_some() && !state.runs_again(member);
+        let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
+        Ok(Self { detail, tag: state.member_tag(node), ban_round })
+    }
 }
 
 /// The error for a key that the cluster does not know.
@@ -156,27 +178,33 @@ pub async fn moves(
         app.await_freshness(query.level()).await?,
         move |store| {
             let page = store.moves(Some(node), seek, limit)?;
-            let mut causes = vec![None; page.items.len()];
-            if let Some(number) = group.read(|state| state.members.get(&node).map(|member| member.profile.number)) {
-                for (cause, moved) in causes.iter_mut().zip(&page.items).rev().take(MOVES_WITH_CAUSE) {
-                    *cause = read_cause(store, (node, number), moved)?;
-                }
-            }
+            let causes = read_causes(&group, store, node, &page.items)?;
             Ok((page, causes, store.moves_since()?))
         },
-        move |(page, causes, since), state| match successor(&node, state) {
-            Some(key) => Err(Problem::from(AdmissionError::Replaced(key))),
-            None => Ok(Moves {
-                moves: page
-                    .items
-                    .iter()
-                    .zip(causes)
-                    .map(|(moved, cause)| MoveView::of(moved, state).caused_by(cause))
-                    .collect(),
+        move |(page, causes, since), state| {
+            if let Some(key) = successor(&node, state) {
+                return Err(Problem::from(AdmissionError::Replaced(key)));
+            }
+
+            let with_causes = page.items.iter().zip(causes);
+            Ok(Moves {
+                moves: with_causes.map(|(moved, cause)| MoveView::of(moved, state).caused_by(cause)).collect(),
                 links: history_links(&page, seek.as_ref(), since, state),
-            }),
+            })
         },
     )
     .await?
     .transpose()
+}
+
+/// One item for each of a node's changes. Only the newest changes get their cause. Blocks the thread.
+fn read_causes(group: &Group, store: &Store, node: NodeId, moves: &[Move]) -> Result<Vec<Option<Cause>>, StoreError> {
+    let mut causes = vec![None; moves.len()];
+    let number = group.read(|state| state.members.get(&node).map(|member| member.profile.number));
+    let Some(number) = number else { return Ok(causes) };
+
+    for (cause, moved) in causes.iter_mut().zip(moves).rev().take(MOVES_WITH_CAUSE) {
+        *cause = read_cause(store, (node, number), moved)?;
+    }
+    Ok(causes)
 }

@@ -13,12 +13,12 @@ use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, page_links};
-use supernode::outages::{Selection, view};
+use supernode::outages::{OutageReader, Selection, view};
 
 use crate::App;
 use crate::nodes::labels::LabelFilters;
 use crate::nodes::no_member;
-use crate::response::{ReadResponse, Rendered};
+use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::short_ids::{Origin, find_node};
 
 list_query! {
@@ -56,32 +56,17 @@ pub async fn outages(
     let freshness = app.await_freshness(query.level()).await?;
 
     let owner = caller.only_about(&app);
-    let has_filter = owner.is_some() || query.node.is_some() || query.label.is_some() || query.list.is_some();
-    let mut wanted = None;
+    let mut node = query.node.map(NodeFilter::NameOrDigits);
     // Errors would tell a key which other nodes a private network has.
     if owner.is_none()
-        && let Some(text) = &query.node
+        && let Some(NodeFilter::NameOrDigits(text)) = &node
     {
         let key = find_node(&app, Origin::Query("node"), text).await?;
-        wanted = Some(app.peek(move |state| current_key(&key, state)).await??);
+        node = Some(NodeFilter::Key(app.peek(move |state| current_key(&key, state)).await??));
     }
 
-    let is_named = move |text: &str, node: &NodeId, member: &Member| match wanted {
-        Some(wanted) => wanted == *node,
-        None => member.profile.name == text || node.to_string().starts_with(text),
-    };
-    let add = move |selection: &mut Selection, node: &NodeId, member: &Member, _: &Cluster| {
-        if owner.is_none_or(|owner| member.belongs_to(node, owner))
-            && query.node.as_ref().is_none_or(|text| is_named(text, node, member))
-            && query.label.as_ref().is_none_or(|labels| labels.matches(member))
-            && query.list.as_ref().is_none_or(|list| member.list_entry().is_some_and(|entry| entry.list == *list))
-        {
-            selection.add(node, member);
-        }
-    };
-
-    let selection = Selection::new(has_filter);
-    let reader = app.fold_members(freshness, selection, add, Selection::into_reader).await?.body;
+    let filter = MemberFilter { owner, node, labels: query.label, list: query.list };
+    let reader = select_members(&app, freshness, filter).await?;
 
     app.history(
         freshness,
@@ -92,6 +77,58 @@ pub async fn outages(
         },
     )
     .await
+}
+
+/// The conditions that a member must meet for its outages to be listed.
+#[derive(Default)]
+struct MemberFilter {
+    owner: Option<NodeId>,
+    node: Option<NodeFilter>,
+    labels: Option<LabelFilters>,
+    list: Option<String>,
+}
+
+impl MemberFilter {
+    fn has_conditions(&self) -> bool {
+        self.owner.is_some() || self.node.is_some() || self.labels.is_some() || self.list.is_some()
+    }
+
+    fn matches(&self, node: &NodeId, member: &Member) -> bool {
+        self.owner.is_none_or(|owner| member.belongs_to(node, owner))
+            && self.node.as_ref().is_none_or(|filter| filter.matches(node, member))
+            && self.labels.as_ref().is_none_or(|labels| labels.matches(member))
+            && self.list.as_ref().is_none_or(|list| member.list_entry().is_some_and(|entry| entry.list == *list))
+    }
+}
+
+enum NodeFilter {
+    Key(NodeId),
+    /// A name, or the first digits of a key.
+    NameOrDigits(String),
+}
+
+impl NodeFilter {
+    fn matches(&self, node: &NodeId, member: &Member) -> bool {
+        match self {
+            Self::Key(key) => key == node,
+            Self::NameOrDigits(text) => member.profile.name == *text || node.to_string().starts_with(text.as_str()),
+        }
+    }
+}
+
+/// Returns a reader for the outages of the members that match the filter.
+async fn select_members(app: &App, freshness: Freshness, filter: MemberFilter) -> Result<OutageReader, Problem> {
+    let selected = app.fold_members(
+        freshness,
+        Selection::new(filter.has_conditions()),
+        move |selection: &mut Selection, node, member, _| {
+            if filter.matches(node, member) {
+                selection.add(node, member);
+            }
+        },
+        Selection::into_reader,
+    );
+    Ok(selected.await?.body)
 }
 
 fn current_key(key: &NodeId, state: &Cluster) -> Result<NodeId, Problem> {
@@ -106,9 +143,8 @@ pub async fn page_outages(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<Rendered>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let add = |selection: &mut Selection, node: &NodeId, member: &Member, _: &Cluster| selection.add(node, member);
     let read = async {
-        let reader = app.fold_members(freshness, Selection::new(false), add, Selection::into_reader).await?.body;
+        let reader = select_members(&app, freshness, MemberFilter::default()).await?;
         app.history(freshness, move |store| recent::Recent::read(&reader, store), recent::Recent::into_view).await
     };
     app.caches.recent_outages.get(&app, freshness, read).await

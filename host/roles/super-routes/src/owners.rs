@@ -29,11 +29,8 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
     let node = request.node;
 
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
-    let check = move |state: &Cluster| match state.check_owner_request(&request) {
-        Ok(change) => Ok(change.map(|_| request)),
-        Err(rejection) => Err(explain(rejection, &request, state)),
-    };
-    let new = app.read(app.await_linearizable().await?, check).await?.body?;
+    let freshness = app.await_linearizable().await?;
+    let new = app.read(freshness, move |state| check_request(request, state)).await?.body?;
     let is_repeat = new.is_none();
     if let Some(request) = new {
         app.part.group.propose(Command::Owner(request)).await??;
@@ -41,6 +38,15 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
 
     signed.confirm(app, is_repeat).await?;
     Ok(node)
+}
+
+/// Returns the request if it would change something, and `None` if it is a repeat.
+fn check_request(request: Box<OwnerRequest>, state: &Cluster) -> Result<Option<Box<OwnerRequest>>, Problem> {
+    match state.check_owner_request(&request) {
+        Ok(Some(_)) => Ok(Some(request)),
+        Ok(None) => Ok(None),
+        Err(rejection) => Err(explain(rejection, &request, state)),
+    }
 }
 
 fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Problem {
@@ -128,12 +134,12 @@ async fn change_ownership(
 ) -> Result<ChangeResponse<Ownership>, Problem> {
     let is_about_address = kind.payload_type == PayoutAddressPayload::KIND.payload_type;
     let node = submit(app, request, kind).await?;
+    respond(app, node, move |node, member, state| Some(describe_ownership(node, member, state, is_about_address))).await
+}
 
-    let ownership = move |node: &NodeId, member: &Member, state: &Cluster| {
-        // An earlier owner can repeat the request with which it gave the node away.
-        let is_visible = is_about_address || !state.hides_payout_addresses();
-        let payout_address = member.payout_address().map(|address| address.shown(is_visible));
-        Some(Ownership { payout_address, ..Ownership::of(node, member, state) })
-    };
-    respond(app, node, ownership).await
+fn describe_ownership(node: &NodeId, member: &Member, state: &Cluster, is_about_address: bool) -> Ownership {
+    // An earlier owner can repeat the request with which it gave the node away.
+    let is_visible = is_about_address || !state.hides_payout_addresses();
+    let payout_address = member.payout_address().map(|address| address.shown(is_visible));
+    Ownership { payout_address, ..Ownership::of(node, member, state) }
 }

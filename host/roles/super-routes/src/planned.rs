@@ -31,8 +31,7 @@ impl PlannedChange {
         // A key stands for one command. Parts need none, because a repeat plans only what is left.
         let mut by = ChangeAuthor { key: by.key.filter(|_| is_whole && !dry_run), ..by };
         if by.key.is_some() {
-            let digest = move || serde_json::to_vec(&request).map(|json| Digest::of(&json));
-            let digest = app.capacity.lists.run(app.capacity_timeout(), digest).await?;
+            let digest = app.capacity.lists.run(app.capacity_timeout(), move || json_digest(&request)).await?;
             by.request = Some(digest.map_err(|_| Problem::of(Code::Internal))?);
         }
 
@@ -41,8 +40,9 @@ impl PlannedChange {
 
     /// The reply that this request has got before, if it is a repeat.
     pub fn first_reply(&self, state: &State) -> Result<Option<Reply>, Rejection> {
-        let first =
-            self.by.key.zip(self.by.request).map_or(Ok(None), |(key, request)| state.first_reply(&key, request))?;
+        let (Some(key), Some(request)) = (self.by.key, self.by.request) else { return Ok(None) };
+
+        let first = state.first_reply(&key, request)?;
         if first.is_some() {
             self.by.repeat.set();
         }
@@ -59,6 +59,11 @@ impl PlannedChange {
         }
         Ok(last)
     }
+}
+
+fn json_digest(request: &impl Serialize) -> Result<Digest, serde_json::Error> {
+    let json = serde_json::to_vec(request)?;
+    Ok(Digest::of(&json))
 }
 
 /// An error after the first part must not claim that nothing was done.

@@ -6,6 +6,7 @@ pub mod summary;
 pub mod validators;
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
@@ -78,20 +79,15 @@ impl RecordReader for SuperApi {
         Box::pin(async move {
             let ours = group.read(|state| state.meta.cluster.genesis);
             let named = [request.incarnation, request.seek.and_then(|seek| seek.key().earlier)];
-
-            let refused = |why: &str| {
-                let hint = "ask a follower or a validator; `pingward validators list` shows the validators";
-                Err(Problem::new(Code::BadQuery, why).hint(hint))
-            };
             if named.into_iter().flatten().any(|genesis| genesis != ours) {
-                return refused("cluster: a super has only records of the current incarnation");
+                return Err(not_on_super("cluster: a super has only records of the current incarnation"));
             }
             if request.filter.body.is_some() {
-                return refused("body: a super does not have the bodies of sealed records");
+                return Err(not_on_super("body: a super does not have the bodies of sealed records"));
             }
 
             reservation.acquire().await?;
-            blocking(move || super_page(&group, request)).await
+            blocking(move || super_page(&group, &request)).await
         })
     }
 
@@ -112,6 +108,12 @@ impl SuperApi {
     }
 }
 
+/// The error for a query that only other roles can answer.
+fn not_on_super(why: &str) -> Problem {
+    Problem::new(Code::BadQuery, why)
+        .hint("ask a follower or a validator; `pingward validators list` shows the validators")
+}
+
 /// What a super can say of a record that its state lacks, in its own incarnation or in all. It asks no validator.
 fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
     // The validators may have more records of an earlier incarnation than the restored backup knew.
@@ -129,7 +131,7 @@ fn absence(state: &kernel::State, incarnation: Option<Genesis>) -> Absence {
 
     let genesis = state.meta.cluster.genesis;
     let mut forgotten = state.sealed_records().within(genesis);
-    for batch in state.batches.values().filter(|batch| !batch.records.is_empty()) {
+    for batch in batches_with_records(state) {
         forgotten.remove(genesis, batch.sequences());
     }
     Absence::of(forgotten, &given_up, &[])
@@ -331,65 +333,101 @@ impl BatchSnapshot {
 }
 
 /// A page of the records that a super still has in its state.
-fn super_page(group: &Group, request: PageRequest) -> RecordsPage {
-    let PageRequest { incarnation, filter, seek, limit } = request;
-    let (stored, seek, oldest_ms, absence, batches) = group.read(|state| {
-        let with_records = || state.batches.values().filter(|batch| !batch.records.is_empty());
-        let oldest = with_records().next();
+fn super_page(group: &Group, request: &PageRequest) -> RecordsPage {
+    let snapshot = group.read(|state| PageSnapshot::of(state, request));
+    snapshot.into_page(request)
+}
+
+/// A copy of what a page needs from the state.
+struct PageSnapshot {
+    /// The sequence numbers of the records that the state has.
+    stored: RangeInclusive<u64>,
+    seek: Seek<u64>,
+    oldest_ms: Option<u64>,
+    absence: Absence,
+    batches: Vec<BatchSnapshot>,
+}
+
+impl PageSnapshot {
+    fn of(state: &kernel::State, request: &PageRequest) -> Self {
         let last = state.meta.records.sequence;
-        let stored = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence)..=last;
-        let seek = match seek {
+        let oldest = batches_with_records(state).next();
+        let first = oldest.map_or(last.saturating_add(1), |oldest| oldest.first_sequence);
+        let oldest_ms = oldest.map(|oldest| oldest.ordered_ms);
+
+        let seek = match request.seek {
             Some(seek) => seek.map(|cursor| cursor.position),
             None => Seek::Before(last.saturating_add(1)),
         };
+        let batches = batches_of_page(state, seek, &request.filter, request.limit);
 
-        let in_reading_order: Box<dyn Iterator<Item = &Arc<Batch>>> = match seek {
-            Seek::After(after) => {
-                let follows = |batch: &&Arc<Batch>| batch.sequence(batch.count) > after.saturating_add(1);
-                let first = with_records().rev().take_while(follows).last();
-                Box::new(state.batches.range(first.map_or(u64::MAX, |first| first.number)..).map(|(_, batch)| batch))
-            }
-            Seek::Before(_) => Box::new(with_records().rev()),
-        };
-
-        let mut batches = Vec::new();
-        let mut count = 0;
-        for batch in in_reading_order.filter(|batch| !state.is_withdrawn(batch)) {
-            let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, &filter)).count();
-            if wanted > 0 {
-                batches.push(BatchSnapshot::of(state, batch));
-            }
-            count += wanted;
-            if count >= limit {
-                break;
-            }
-        }
-        if seek.direction() == Direction::Backward {
-            batches.reverse();
-        }
-
-        let absence =
-            if has_whole_span(state, seek, &filter) { Absence::NeverSealed } else { absence(state, incarnation) };
-        (stored, seek, oldest.map(|batch| batch.ordered_ms), absence, batches)
-    });
-
-    let views = batches.iter().flat_map(|snapshot| {
-        snapshot.views().filter(|(at, _)| is_wanted(&snapshot.batch, *at, seek, &filter)).map(|(_, view)| view)
-    });
-    let records: Vec<RecordView> = seek.direction().take(views.collect::<Vec<_>>().into_iter(), limit);
-
-    let first = records.first().map(|record| record.sequence);
-    let last = records.last().map(|record| record.sequence);
-    RecordsPage {
-        next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
-        previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
-        since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
-        ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
-        complete: Some(absence == Absence::NeverSealed),
-        missing: MissingRecords::of(absence),
-        waiting: None,
-        records,
+        let is_whole = has_whole_span(state, seek, &request.filter);
+        let absence = if is_whole { Absence::NeverSealed } else { absence(state, request.incarnation) };
+        Self { stored: first..=last, seek, oldest_ms, absence, batches }
     }
+
+    fn into_page(self, request: &PageRequest) -> RecordsPage {
+        let Self { stored, seek, oldest_ms, absence, batches } = self;
+
+        let mut wanted = Vec::new();
+        for snapshot in &batches {
+            for (at, view) in snapshot.views() {
+                if is_wanted(&snapshot.batch, at, seek, &request.filter) {
+                    wanted.push(view);
+                }
+            }
+        }
+        let records: Vec<RecordView> = seek.direction().take(wanted.into_iter(), request.limit);
+
+        let first = records.first().map(|record| record.sequence);
+        let last = records.last().map(|record| record.sequence);
+        RecordsPage {
+            next: last.filter(|last| last < stored.end()).map(|last| last.to_string()),
+            previous: first.filter(|first| first > stored.start()).map(|first| first.to_string()),
+            since: oldest_ms.map(|time_ms| SinceView { round: None, time_ms }),
+            ends_at: matches!(seek, Seek::After(after) if after > *stored.end()).then(|| stored.end().to_string()),
+            complete: Some(absence == Absence::NeverSealed),
+            missing: MissingRecords::of(absence),
+            waiting: None,
+            records,
+        }
+    }
+}
+
+/// The batches whose records have not expired, oldest first.
+fn batches_with_records(state: &kernel::State) -> impl DoubleEndedIterator<Item = &Arc<Batch>> {
+    state.batches.values().filter(|batch| !batch.records.is_empty())
+}
+
+/// Copies as many batches as a page of `limit` records needs, oldest first.
+fn batches_of_page(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter, limit: usize) -> Vec<BatchSnapshot> {
+    let in_reading_order: Box<dyn Iterator<Item = &Arc<Batch>>> = match seek {
+        Seek::After(after) => {
+            let newest_first = batches_with_records(state).rev();
+            let first = newest_first.take_while(|batch| batch.sequence(batch.count) > after.saturating_add(1)).last();
+            let first_number = first.map_or(u64::MAX, |first| first.number);
+            Box::new(state.batches.range(first_number..).map(|(_, batch)| batch))
+        }
+        Seek::Before(_) => Box::new(batches_with_records(state).rev()),
+    };
+
+    let mut batches = Vec::new();
+    let mut count = 0;
+    for batch in in_reading_order.filter(|batch| !state.is_withdrawn(batch)) {
+        let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, filter)).count();
+        if wanted > 0 {
+            batches.push(BatchSnapshot::of(state, batch));
+        }
+        count += wanted;
+        if count >= limit {
+            break;
+        }
+    }
+
+    if seek.direction() == Direction::Backward {
+        batches.reverse();
+    }
+    batches
 }
 
 /// Whether a record of a batch belongs to the page at this position, or to those that follow in its direction.
@@ -403,7 +441,27 @@ fn is_wanted(batch: &Batch, at: u32, seek: Seek<u64>, filter: &RecordFilter) -> 
 }
 
 fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
-    let (batches, has_gap, last) = group.read(|state| {
+    let StreamSnapshot { batches, has_gap, last } = group.read(|state| StreamSnapshot::of(state, after))?;
+
+    let mut records = Vec::new();
+    for (at, batch) in &batches {
+        let views = batch.views().map(|(index, view)| (RecordPosition { index, sealed_at: *at, ..after }, view));
+        records.extend(views.filter(|(position, _)| position.is_after(after)));
+    }
+    Some(Page { has_gap, records, last })
+}
+
+/// A copy of the next sealed batches of a stream.
+struct StreamSnapshot {
+    /// Each batch with the log index of its seal.
+    batches: Vec<(LogIndex, BatchSnapshot)>,
+    has_gap: bool,
+    last: RecordPosition,
+}
+
+impl StreamSnapshot {
+    /// `None` if nothing is sealed after this position.
+    fn of(state: &kernel::State, after: RecordPosition) -> Option<Self> {
         // Start with the batch at `after`, because a client that reconnects may have received only a part of it.
         let seals = state
             .record_index
@@ -412,28 +470,23 @@ fn page_of_super(group: &Group, after: RecordPosition) -> Option<Page> {
             .filter(|(at, _)| end_of_batch(**at).is_after(after))
             .take(BATCHES_PER_PAGE);
 
-        // Expired records are dropped before their batch.
-        let is_expired = |batch: &Batch| batch.records.is_empty() && after.sealed_at > LogIndex(0);
         let mut batches = Vec::new();
         let mut has_gap = false;
         let mut last = None;
         for (at, number) in seals {
             last = Some(RecordPosition { genesis: after.genesis, ..end_of_batch(*at) });
             let Some(batch) = state.batches.get(number) else { continue };
+
+            // Expired records are dropped before their batch.
+            let is_expired = batch.records.is_empty() && after.sealed_at > LogIndex(0);
             let previous = batch.sealed.as_ref().map_or(LogIndex(0), |sealed| sealed.previous);
-            has_gap |= is_expired(batch) || is_gap(after, previous);
+            has_gap |= is_expired || is_gap(after, previous);
+
             if !state.is_withdrawn(batch) {
                 batches.push((*at, BatchSnapshot::of(state, batch)));
             }
         }
-        (batches, has_gap, last)
-    });
-    let last = last?;
 
-    let mut records = Vec::new();
-    for (at, batch) in &batches {
-        let views = batch.views().map(|(index, view)| (RecordPosition { index, sealed_at: *at, ..after }, view));
-        records.extend(views.filter(|(position, _)| position.is_after(after)));
+        Some(Self { batches, has_gap, last: last? })
     }
-    Some(Page { has_gap, records, last })
 }

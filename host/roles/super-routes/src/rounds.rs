@@ -10,11 +10,12 @@ use api::request::Reason;
 use api::view::{Accepted, PageLinks, RoundMember, RoundSummary, RoundView, Rounds};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::{MemberNumber, Operation, RoundId};
+use kernel::{MemberNumber, Operation, RoundId, RoundRecord};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links, page_links};
 use serde::Serialize;
-use store::{Direction, Page, Seek, Store};
+use store::{Direction, Page, Seek, Store, StoreError};
+use supernode::group::Group;
 use utoipa::ToSchema;
 
 use crate::App;
@@ -96,34 +97,55 @@ pub async fn members(
     let seek = query.seek::<MemberNumber>()?;
 
     let group = app.part.group.clone();
-    let read_round = move |store: &Store| {
-        let Some(record) = store.round(round)? else { return Ok(None) };
-        Ok(Some((StoredChecks::read(&group, store, &record)?, record)))
-    };
+    let freshness = app.await_freshness(query.level()).await?;
+    let members = app.history(
+        freshness,
+        move |store| StoredRound::read(&group, store, round),
+        move |found, state| {
+            let stored = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
+            let page = stored.page_of_members(seek, limit, state);
+            Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
+        },
+    );
+    members.await?.transpose()
+}
 
-    let found = app.history(app.await_freshness(query.level()).await?, read_round, move |found, state| {
-        let (checks, record) = found.ok_or_else(|| unknown_round(round, state.meta.settled))?;
-        let numbers = &record.members;
-        let (range, has_others) = match seek {
-            None => (0..numbers.len(), false),
-            Some(Seek::After(last)) => {
-                let start = numbers.partition_point(|number| *number <= last);
-                (start..numbers.len(), start > 0)
-            }
-            Some(Seek::Before(first)) => {
-                let end = numbers.partition_point(|number| *number < first);
-                (0..end, end < numbers.len())
-            }
+/// What history has about the members of a round.
+struct StoredRound {
+    record: RoundRecord,
+    checks: Option<StoredChecks>,
+}
+
+impl StoredRound {
+    fn read(group: &Group, store: &Store, round: RoundId) -> Result<Option<Self>, StoreError> {
+        let Some(record) = store.round(round)? else { return Ok(None) };
+        let checks = StoredChecks::read(group, store, &record)?;
+        Ok(Some(Self { record, checks }))
+    }
+
+    fn page_of_members(
+        &self,
+        seek: Option<Seek<MemberNumber>>,
+        limit: usize,
+        state: &Cluster,
+    ) -> Page<RoundMember, MemberNumber> {
+        let numbers = &self.record.members;
+        let positions = match seek {
+            None => 0..numbers.len(),
+            Some(Seek::After(last)) => numbers.partition_point(|number| *number <= last)..numbers.len(),
+            Some(Seek::Before(first)) => 0..numbers.partition_point(|number| *number < first),
         };
+        let has_others = positions.len() < numbers.len();
 
         let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
-        let member = |at| RoundMember::at(&record, at, checks.as_ref().and_then(|checks| checks.of(at, state)), state);
-        let members = direction.take(range.filter_map(member), limit + 1);
-        let number = |member: &RoundMember| MemberNumber(member.number);
-        let page = Page::new(members, limit, direction, has_others, number);
-        Ok(RoundMembers { round: round.0, links: page_links(&page), members: page.items })
-    });
-    found.await?.transpose()
+        let members = direction.take(positions.filter_map(|at| self.member(at, state)), limit + 1);
+        Page::new(members, limit, direction, has_others, |member| MemberNumber(member.number))
+    }
+
+    fn member(&self, at: usize, state: &Cluster) -> Option<RoundMember> {
+        let checks = self.checks.as_ref().and_then(|checks| checks.of(at, state));
+        RoundMember::at(&self.record, at, checks, state)
+    }
 }
 
 /// Trusts the observations of the last settled round.
@@ -139,7 +161,6 @@ pub async fn accept_round(
 ) -> Result<ChangeResponse<Accepted>, Problem> {
     let key = by.key;
     let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, Operation::AcceptRound).await?;
-    let trusted = move |state: &Cluster| settled_at_request(state, key).unwrap_or(state.meta.trusted);
-    let round = app.read_changed(trusted).await?;
+    let round = app.read_changed(move |state| settled_at_request(state, key).unwrap_or(state.meta.trusted)).await?;
     Ok(ChangeResponse(status, Accepted { round: round.0, up: changed.changed }))
 }

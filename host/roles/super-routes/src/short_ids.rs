@@ -50,46 +50,60 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
 /// Like [`find_node`] for several texts. In the name of the parameter, `[]` gets the
 /// position of the text that an error is about.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
-    let name = origin.name();
-    let invalid = origin.code();
-
     let parsed: Vec<_> = texts.iter().map(|text| parse_key(app, text)).collect();
-    let is_open = |(text, key): (&&str, &Result<NodeId, ParseIdError>)| {
-        key.as_ref().is_err_and(|error| may_be_name(text, error)).then(|| text.trim().to_owned())
-    };
-    let candidates = candidates(app, texts.iter().zip(&parsed).filter_map(is_open).collect()).await?;
 
-    let complete = |(at, (text, key)): (usize, (&&str, Result<NodeId, ParseIdError>))| {
-        key.or_else(|error| {
-            let name = name.replace("[]", &format!("[{at}]"));
-            let text = text.trim();
-            let malformed = || Problem::new(invalid, format!("{name}: {error}"));
-            let found = candidates.get(text).cloned().ok_or_else(malformed)?;
-
-            if let Some(prefix) = IdPrefix::parse(text) {
-                let digits = prefix.digits();
-                let unknown = || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}"));
-                return single(found, unknown, || (invalid, format!("{name}: several keys begin with {digits}")));
-            }
-
-            let unknown = || match text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-                true => malformed(),
-                false => Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
-            };
-            let is_ambiguous = found.len() > 1;
-            single(found, unknown, || (invalid, format!("{name}: several nodes have the name `{text}`")))
-                .map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
-        })
-    };
+    let mut incomplete = BTreeSet::new();
+    for (text, key) in texts.iter().zip(&parsed) {
+        if key.as_ref().is_err_and(|error| may_be_name(text, error)) {
+            incomplete.insert(text.trim().to_owned());
+        }
+    }
+    let candidates = candidates(app, incomplete).await?;
 
     let mut nodes = Vec::with_capacity(texts.len());
     for (at, (text, key)) in texts.iter().zip(parsed).enumerate() {
-        match complete((at, (text, key))) {
+        match key.or_else(|error| only_candidate(origin, at, text.trim(), error, &candidates)) {
             Ok(node) => nodes.push(node),
             Err(problem) => return Err(suggest_name(app, text, problem).await),
         }
     }
     Ok(nodes)
+}
+
+/// The one node that the text at position `at` can mean. `error` says why the text is not a complete key.
+fn only_candidate(
+    origin: Origin,
+    at: usize,
+    text: &str,
+    error: ParseIdError,
+    candidates: &Candidates,
+) -> Result<NodeId, Problem> {
+    let name = origin.name().replace("[]", &format!("[{at}]"));
+    let invalid = origin.code();
+    let malformed = Problem::new(invalid, format!("{name}: {error}"));
+    let Some(found) = candidates.get(text).cloned() else { return Err(malformed) };
+
+    if let Some(prefix) = IdPrefix::parse(text) {
+        let digits = prefix.digits();
+        return single(
+            found,
+            || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}")),
+            || (invalid, format!("{name}: several keys begin with {digits}")),
+        );
+    }
+
+    // Hex digits that are no node's name were probably meant as a key.
+    if found.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Err(malformed);
+    }
+
+    let is_ambiguous = found.len() > 1;
+    let node = single(
+        found,
+        || Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
+        || (invalid, format!("{name}: several nodes have the name `{text}`")),
+    );
+    node.map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
 }
 
 /// Adds the name that was probably meant to the error about an unknown one.
@@ -99,25 +113,33 @@ async fn suggest_name(app: &App, text: &str, problem: Problem) -> Problem {
         return problem;
     }
 
-    let add = |names: &mut Vec<String>, _: &NodeId, member: &Member, _: &State| names.push(member.profile.name.clone());
-    let add_others = |mut names: Vec<String>, state: &State| {
-        names.extend(state.meta.seats.iter().map(|row| row.holder.name.clone()));
-        names.extend(state.validators.set.iter().map(|validator| validator.name.clone()));
-        names
-    };
-    let Ok(names) = app.fold_members(Freshness::LOCAL, Vec::new(), add, add_others).await else { return problem };
+    let read = app.fold_members(Freshness::LOCAL, Vec::new(), add_member_name, add_other_names);
+    let Ok(names) = read.await else { return problem };
 
     // The comparison takes too long to hold the lock on the state.
-    let compare = move || {
-        nearest(&typed, names.body.iter().map(String::as_str).filter(|name| !name.is_empty())).map(String::from)
-    };
-    match app.capacity.lists.run(app.capacity_timeout(), compare).await {
+    match app.capacity.lists.run(app.capacity_timeout(), move || nearest_name(&typed, &names.body)).await {
         Ok(Some(similar)) => {
             let hint = format!("did you mean `{similar}`? If not: {}", Code::UnknownNode.row().hint);
             problem.hint(hint).with("similar", similar)
         }
         Ok(None) | Err(_) => problem,
     }
+}
+
+fn add_member_name(names: &mut Vec<String>, _: &NodeId, member: &Member, _: &State) {
+    names.push(member.profile.name.clone());
+}
+
+/// Adds the names of the supers and the validators.
+fn add_other_names(mut names: Vec<String>, state: &State) -> Vec<String> {
+    names.extend(state.meta.seats.iter().map(|row| row.holder.name.clone()));
+    names.extend(state.validators.set.iter().map(|validator| validator.name.clone()));
+    names
+}
+
+fn nearest_name(typed: &str, names: &[String]) -> Option<String> {
+    let names = names.iter().map(String::as_str).filter(|name| !name.is_empty());
+    nearest(typed, names).map(String::from)
 }
 
 /// Like [`NodeId::parse`], but skips the costly check for a member's key, which was checked when the member joined.
@@ -142,10 +164,10 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
     }
 
     let announced: Vec<NodeId> = app.part.announced.current().into_keys().collect();
-    let find = move |state: &State| -> Candidates {
-        texts.iter().map(|text| (text.clone(), nodes_meant_by(text, &announced, state))).collect()
-    };
-    Ok(app.read(Freshness::LOCAL, find).await?.body)
+    let read = app.read(Freshness::LOCAL, move |state| {
+        texts.iter().map(|text| (text.clone(), nodes_meant_by(text, &announced, state))).collect::<Candidates>()
+    });
+    Ok(read.await?.body)
 }
 
 /// Reads a text as the first digits of a key, or else as a name, or else as a host or URL.
@@ -181,8 +203,11 @@ pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest
         state.policies.range(prefix.digests()).map(|(digest, _)| *digest).collect::<BTreeSet<Digest>>()
     });
 
-    let unknown = || Problem::new(Code::UnknownPolicy, format!("{name}: no policy's digest begins with {digits}"));
-    single(found.await?.body, unknown, || (invalid, format!("{name}: several policies begin with {digits}")))
+    single(
+        found.await?.body,
+        || Problem::new(Code::UnknownPolicy, format!("{name}: no policy's digest begins with {digits}")),
+        || (invalid, format!("{name}: several policies begin with {digits}")),
+    )
 }
 
 /// The members, wallets, supers, validators and announced nodes whose key begins with these digits.

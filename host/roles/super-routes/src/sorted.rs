@@ -29,17 +29,8 @@ impl App {
     ) -> Result<ReadResponse<T>, Problem> {
         let part = Arc::clone(&self.part);
         let read = move || {
-            let mut add_part = |state: &Cluster, from: Bound<NodeId>| {
-                let mut last = None;
-                for (node, member) in state.members.range((from, Bound::Unbounded)).take(MAX_ROWS_READ) {
-                    add(&mut sum, node, member, state);
-                    last = Some(*node);
-                }
-                last
-            };
-
             let mut from = Bound::Unbounded;
-            while let Some(last) = part.group.read(|state| add_part(state, from)) {
+            while let Some(last) = part.group.read(|state| add_part(&mut sum, &add, from, state)) {
                 from = Bound::Excluded(last);
             }
             part.group.read(|state| freshness.read(state, |state| finish(sum, state)))
@@ -47,6 +38,21 @@ impl App {
 
         self.capacity.lists.run(self.capacity_timeout(), read).await
     }
+}
+
+/// Adds as many members as one read may visit. Returns the key of the last one, or `None` if no member is left.
+fn add_part<S>(
+    sum: &mut S,
+    add: &impl Fn(&mut S, &NodeId, &Member, &Cluster),
+    from: Bound<NodeId>,
+    state: &Cluster,
+) -> Option<NodeId> {
+    let mut last = None;
+    for (node, member) in state.members.range((from, Bound::Unbounded)).take(MAX_ROWS_READ) {
+        add(sum, node, member, state);
+        last = Some(*node);
+    }
+    last
 }
 
 /// A position in a sorted list.

@@ -1,5 +1,6 @@
 //! A super's answers to the routes of status, readiness and metrics.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use api::problem::Problem;
@@ -10,8 +11,10 @@ use api::view::{
 use axum::response::{IntoResponse as _, Response};
 use kernel::checks::CheckMode;
 use kernel::policies::decide::Slot;
+use kernel::{Digest, State};
 use rest::capacity::blocking;
 use rest::metrics::Series;
+use supernode::alerts::Health;
 use supernode::metrics::backup::add_backup;
 use supernode::metrics::forecast::add_forecast;
 use supernode::metrics::{StateFigures, add_history, add_summary};
@@ -34,7 +37,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let cluster_alerts = Some(part.alerts.of_cluster(&app.context().name, &health.members));
     let (voters, voters_answering) = health.voters();
     let checked = part.checks.latest();
-    let own_part = std::sync::Arc::clone(&app.part);
+    let own_part = Arc::clone(&app.part);
     let pool = app.caches.pool.clone();
     let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
 
@@ -61,15 +64,8 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 queue: state.queue.len(),
                 members: state.members.len(),
                 connected: streams.count(),
-                held: Slot::ALL
-                    .into_iter()
-                    .filter(|slot| state.slot(*slot).row.has_held_moves)
-                    .map(|slot| slot.name().into())
-                    .collect(),
-                refused_by: Slot::ALL
-                    .into_iter()
-                    .filter_map(|slot| state.slot(slot).row.limiting_setting.clone())
-                    .collect(),
+                held: held_slots(state),
+                refused_by: limiting_settings(state),
                 clock_off_ms: health.clock.off_ms(),
                 settings_version: meta.settings_version,
                 validators: state.validators.set.len(),
@@ -100,6 +96,16 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     Ok(read.await?.into_response())
 }
 
+/// The names of the slots whose moves are paused.
+fn held_slots(state: &State) -> Vec<Cow<'static, str>> {
+    let held = Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves);
+    held.map(|slot| slot.name().into()).collect()
+}
+
+fn limiting_settings(state: &State) -> Vec<String> {
+    Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.limiting_setting.clone()).collect()
+}
+
 pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     let part = &app.part;
     let leadership = *part.group.leadership().borrow();
@@ -116,48 +122,88 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
 
     let alerts = part.alerts.clone();
     let health = blocking(move || alerts.health()).await?;
-    let leader = match (health.leader, leadership.ready || !is_leader) {
-        _ if let Some(lost) = health.lost_majority() => Some(format!("{lost}; start the others again")),
-        (None, _) => Some("there is no leader; wait, or check the logs of the supers".to_string()),
-        (Some(leader), false) => Some(format!("the new leader {leader} is still applying earlier log entries; wait")),
-        (Some(_), true) => None,
-    };
+    let is_catching_up = is_leader && !leadership.ready;
+    let leader = leader_failure(&health, is_catching_up);
 
-    let slots = app.read(Freshness::LOCAL, |state| {
-        Slot::ALL.map(|slot| (slot, state.slot(slot).row.active, state.slot(slot).row.has_held_moves))
-    });
-    let slots = slots.await?.body;
-    let unprepared = slots.iter().filter_map(|(slot, active, _)| {
-        let digest = active.filter(|digest| !part.policies.is_prepared(digest))?;
-        let failed = health.unready_policies.iter().find(|unready| unready.is_here && unready.policy == digest);
-        Some(match failed {
-            Some(unready) => format!("the {slot} policy {digest} cannot run here: {}", unready.reason),
-            None => format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"),
-        })
-    });
-
-    let held = slots.iter().filter(|(_, _, held)| *held).map(|(slot, ..)| {
-        format!("moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`")
-    });
-    let join = |all: Vec<String>| (!all.is_empty()).then(|| all.join("; "));
-
-    let not_participating = (part.metrics.open.get() == 0).then(|| {
-        let why = if is_leader {
-            "this super is the leader, but settles no rounds: check its log for errors, and its disk"
-        } else {
-            "this super does not participate in rounds: check that it is a voter and can reach the leader, with \
-             `pingward cluster members` on another super"
-        };
-        why.to_string()
-    });
+    let slots = app.read(Freshness::LOCAL, |state| Slot::ALL.map(|slot| SlotStatus::of(slot, state))).await?.body;
+    let not_participating = (part.metrics.open.get() == 0).then(|| participation_failure(is_leader).to_string());
 
     Ok(vec![
         Check::required("leader", leader),
         Check::required("takes_part", not_participating),
-        Check::required("policies_prepared", join(unprepared.collect())),
+        Check::required("policies_prepared", unprepared_policies(app, &health, &slots)),
         // All supers pause the same moves. As a required check, this would take all of them out of service at once.
-        Check::optional("nothing_held", join(held.collect())),
+        Check::optional("nothing_held", paused_moves(&slots)),
     ])
+}
+
+/// What the checks of readiness need to know about a slot.
+struct SlotStatus {
+    slot: Slot,
+    active: Option<Digest>,
+    has_held_moves: bool,
+}
+
+impl SlotStatus {
+    fn of(slot: Slot, state: &State) -> Self {
+        let row = &state.slot(slot).row;
+        Self { slot, active: row.active, has_held_moves: row.has_held_moves }
+    }
+}
+
+/// Why the group has no working leader; `None` if it has one.
+fn leader_failure(health: &Health, is_catching_up: bool) -> Option<String> {
+    if let Some(lost) = health.lost_majority() {
+        return Some(format!("{lost}; start the others again"));
+    }
+    let Some(leader) = health.leader else {
+        return Some("there is no leader; wait, or check the logs of the supers".to_string());
+    };
+    is_catching_up.then(|| format!("the new leader {leader} is still applying earlier log entries; wait"))
+}
+
+const fn participation_failure(is_leader: bool) -> &'static str {
+    if is_leader {
+        "this super is the leader, but settles no rounds: check its log for errors, and its disk"
+    } else {
+        "this super does not participate in rounds: check that it is a voter and can reach the leader, with \
+         `pingward cluster members` on another super"
+    }
+}
+
+/// Describes the active policies that cannot run on this super; `None` if all can.
+fn unprepared_policies(app: &App, health: &Health, slots: &[SlotStatus]) -> Option<String> {
+    let mut failures = Vec::new();
+    for status in slots {
+        let Some(digest) = status.active else { continue };
+        if app.part.policies.is_prepared(&digest) {
+            continue;
+        }
+
+        let slot = status.slot;
+        let failed = health.unready_policies.iter().find(|unready| unready.is_here && unready.policy == digest);
+        failures.push(match failed {
+            Some(unready) => format!("the {slot} policy {digest} cannot run here: {}", unready.reason),
+            None => format!("the {slot} policy {digest} is not compiled here yet; wait, or check the log"),
+        });
+    }
+    join_failures(&failures)
+}
+
+/// Describes the slots whose moves are paused; `None` if there are none.
+fn paused_moves(slots: &[SlotStatus]) -> Option<String> {
+    let mut failures = Vec::new();
+    for status in slots.iter().filter(|status| status.has_held_moves) {
+        let slot = status.slot;
+        failures.push(format!(
+            "moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`"
+        ));
+    }
+    join_failures(&failures)
+}
+
+fn join_failures(failures: &[String]) -> Option<String> {
+    (!failures.is_empty()).then(|| failures.join("; "))
 }
 
 pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {

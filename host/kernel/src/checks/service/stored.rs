@@ -96,8 +96,10 @@ impl Profile {
     /// The endpoint that the pool publishes: the approved one, or the declared service at its address.
     pub fn endpoint(&self) -> Option<Endpoint> {
         let data = self.service.as_deref()?;
-        let declared = || Some(Endpoint { host: Host::Ip(self.service_ip()), service: data.declared.clone()? });
-        data.approved.clone().or_else(declared)
+        if let Some(approved) = &data.approved {
+            return Some(approved.clone());
+        }
+        Some(Endpoint { host: Host::Ip(self.service_ip()), service: data.declared.clone()? })
     }
 
     /// The address of the declared service: that at which it is in the pool, or else that of the last hello.
@@ -174,22 +176,28 @@ impl State {
         let validity = endpoint.check().and_then(|()| endpoint.service.check_level(self.meta.level));
         validity.map_err(|error| Rejection::Malformed { what: format!("endpoint: {error}") })?;
 
-        // One server can be several members, each with its own path.
-        let conflicts = |own: &Endpoint| {
-            if self.has(Feature::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) }
-        };
         let place = endpoint.place();
-        let has_it = |member: &Member| {
-            let Some(own) = member.profile.approved_endpoint() else { return false };
-            let holds_place = member.is_claimed() && !(member.is_dropped() && self.has(Feature::ReleasedUrls));
-            conflicts(own) && !member.is_dropped() || holds_place && own.place() == place
-        };
-
-        let holder = self.rivals_for(endpoint).into_iter().find(|(other, member)| *other != node && has_it(member));
-        if let Some((other, _)) = holder {
-            return Err(Rejection::EndpointTaken { node: *other });
+        for (other, member) in self.rivals_for(endpoint) {
+            if other != node && self.holds_endpoint(member, endpoint, &place) {
+                return Err(Rejection::EndpointTaken { node: *other });
+            }
         }
         Ok(())
+    }
+
+    /// Whether the member's approved endpoint keeps others from `endpoint`. `place` is [`Endpoint::place`] of `endpoint`.
+    fn holds_endpoint(&self, member: &Member, endpoint: &Endpoint, place: &str) -> bool {
+        let Some(own) = member.profile.approved_endpoint() else { return false };
+
+        // One server can be several members, each with its own path.
+        let conflicts =
+            if self.has(Feature::SharedAddresses) { own.key() == endpoint.key() } else { own.shares_address(endpoint) };
+        if conflicts && !member.is_dropped() {
+            return true;
+        }
+
+        let is_released = member.is_dropped() && self.has(Feature::ReleasedUrls);
+        member.is_claimed() && !is_released && own.place() == place
     }
 
     /// The members whose endpoint can conflict with this one, in order of key.
@@ -223,12 +231,7 @@ impl State {
             return Ok(Reply::Done);
         }
 
-        let text = |endpoint: Option<&Endpoint>| match endpoint {
-            Some(endpoint) if endpoint.service.name.is_empty() => endpoint.to_string(),
-            Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),
-            None => String::new(),
-        };
-        decision.log_change(ChangeSubject::Endpoint(*node), text(before), text(endpoint), fx);
+        decision.log_change(ChangeSubject::Endpoint(*node), describe(before), describe(endpoint), fx);
         member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
         fx.store_profile(*node, member);
         Ok(Reply::Done)
@@ -238,10 +241,21 @@ impl State {
     /// it connected before the cluster had the feature level for that service.
     pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
         let service = service.and_then(|service| service.as_declared_at(self.meta.level));
-        let is_missing = |member: &Member| {
-            matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
-                && member.profile.declared_service() != service.as_ref()
-        };
-        self.has(Feature::Checks) && self.members.get(node).is_some_and(is_missing)
+        if !self.has(Feature::Checks) {
+            return false;
+        }
+
+        let Some(member) = self.members.get(node) else { return false };
+        matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
+            && member.profile.declared_service() != service.as_ref()
+    }
+}
+
+/// An endpoint as the change log shows it.
+fn describe(endpoint: Option<&Endpoint>) -> String {
+    match endpoint {
+        Some(endpoint) if endpoint.service.name.is_empty() => endpoint.to_string(),
+        Some(endpoint) => format!("{endpoint} as {}", endpoint.service.name),
+        None => String::new(),
     }
 }

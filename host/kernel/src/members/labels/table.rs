@@ -89,6 +89,19 @@ pub struct LabelChange {
     pub after: Labels,
 }
 
+impl LabelChange {
+    /// The member's cells in a [`LabelTable`] with these keys.
+    fn cells(&self, keys: &BTreeSet<String>) -> Vec<Option<String>> {
+        let mut cells = Vec::new();
+        for key in keys {
+            let value = self.after.get(key);
+            let is_kept = value == self.before.get(key);
+            cells.push(if is_kept { None } else { Some(value.unwrap_or("").into()) });
+        }
+        cells
+    }
+}
+
 /// What the rows of a request would change.
 #[derive(Clone, Debug, Default)]
 pub struct LabelPlan {
@@ -111,11 +124,22 @@ pub struct LabelPlan {
 
 impl LabelPlan {
     pub fn table(&self) -> LabelTable {
-        let row = |LabelChange { node, before, after }: &LabelChange| {
-            let cell = |key: &String| (before.get(key) != after.get(key)).then(|| after.get(key).unwrap_or("").into());
-            (*node, self.keys.iter().map(cell).collect())
-        };
-        LabelTable { keys: self.keys.iter().cloned().collect(), rows: self.changes.iter().map(row).collect() }
+        let keys = self.keys.iter().cloned().collect();
+        let rows = self.changes.iter().map(|change| (change.node, change.cells(&self.keys))).collect();
+        LabelTable { keys, rows }
+    }
+
+    /// Whether a skipped row stops all others. `has_others`: members without a row have a label with one of the keys.
+    fn must_be_refused(&self, has_others: bool, removes_others: bool) -> bool {
+        let has_numbers = !self.number_keys.is_empty();
+        self.skipped.iter().any(|(_, skip)| {
+            if *skip == LabelSkip::UnknownNode {
+                // The row may mean a member that seems to have no row.
+                has_others && (has_numbers || removes_others)
+            } else {
+                has_numbers
+            }
+        })
     }
 }
 
@@ -144,10 +168,14 @@ impl State {
         let mut cells: Vec<_> = rows.iter().map(|row| row.labels.clone()).collect();
         let mut conversion = self.convert_numbers(&mut cells);
 
-        let latest_keys = |row: &LabelRow| row.nodes.iter().map(|node| self.latest_key(node)).collect();
-        let nodes: Vec<BTreeSet<NodeId>> = rows.iter().map(latest_keys).collect();
+        let mut nodes: Vec<BTreeSet<NodeId>> = Vec::new();
+        for row in rows {
+            nodes.push(row.nodes.iter().map(|node| self.latest_key(node)).collect());
+        }
         let mut rows_of: BTreeMap<&NodeId, usize> = BTreeMap::new();
-        nodes.iter().flatten().for_each(|node| *rows_of.entry(node).or_default() += 1);
+        for node in nodes.iter().flatten() {
+            *rows_of.entry(node).or_default() += 1;
+        }
 
         for (at, (nodes, cells)) in nodes.iter().zip(&cells).enumerate() {
             let change = match conversion.problems.remove(&at) {
@@ -161,25 +189,8 @@ impl State {
             }
         }
 
-        let mut removals = Vec::new();
-        for (node, member) in self.members.iter().filter(|(node, _)| !rows_of.contains_key(node)) {
-            let before = member.own_labels();
-            let after = before.with(plan.keys.iter().map(|key| (key.as_str(), "")), self.meta.level)?;
-            if after != before {
-                removals.push(LabelChange { node: *node, before, after });
-            }
-        }
-
-        let has_numbers = !plan.number_keys.is_empty();
-        let stops_table = |skip: &LabelSkip| {
-            if *skip == LabelSkip::UnknownNode {
-                // The row may mean a member that seems to have no row.
-                !removals.is_empty() && (has_numbers || removes_others)
-            } else {
-                has_numbers
-            }
-        };
-        if plan.skipped.iter().any(|(_, skip)| stops_table(skip)) {
+        let removals = self.removals_of_others(&plan.keys, &rows_of)?;
+        if plan.must_be_refused(!removals.is_empty(), removes_others) {
             return Ok(LabelPlan { is_refused: true, changes: Vec::new(), ..plan });
         }
 
@@ -191,6 +202,23 @@ impl State {
         plan.changes.sort_by_key(|change| change.node);
         plan.notes.extend(conversion.notes);
         Ok(plan)
+    }
+
+    /// The changes that remove the labels with these keys from the members without a row.
+    fn removals_of_others(
+        &self,
+        keys: &BTreeSet<String>,
+        rows_of: &BTreeMap<&NodeId, usize>,
+    ) -> Result<Vec<LabelChange>, LabelError> {
+        let mut removals = Vec::new();
+        for (node, member) in self.members.iter().filter(|(node, _)| !rows_of.contains_key(node)) {
+            let before = member.own_labels();
+            let after = before.with(keys.iter().map(|key| (key.as_str(), "")), self.meta.level)?;
+            if after != before {
+                removals.push(LabelChange { node: *node, before, after });
+            }
+        }
+        Ok(removals)
     }
 
     /// Finds numbers under a wrong header, such as `bytes_served` for `bytes`. The old numbers would go on deciding.
@@ -205,12 +233,10 @@ impl State {
             return Ok(None);
         }
 
-        let has_numbers = |key: &&String| {
-            let cells = rows.iter().filter_map(|row| row.labels.get(*key)).filter(|cell| !cell.is_empty());
-            is_mostly_numbers(&read_column(cells.map(String::as_str)))
-        };
         let deciding = self.deciding_labels();
-        let Some(given) = keys.difference(&deciding).filter(|key| *key != WEIGHT).find(has_numbers) else {
+        let Some(given) =
+            keys.difference(&deciding).filter(|key| *key != WEIGHT).find(|key| is_number_column(rows, key))
+        else {
             return Ok(None);
         };
         let note = NumberNote::OtherKey { given: given.clone(), read };
@@ -278,6 +304,12 @@ impl State {
         changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, fx));
         Ok(Reply::Changed { count })
     }
+}
+
+/// Whether most values that the rows have for a key are numbers.
+fn is_number_column(rows: &[LabelRow], key: &str) -> bool {
+    let cells = rows.iter().filter_map(|row| row.labels.get(key)).filter(|cell| !cell.is_empty());
+    is_mostly_numbers(&read_column(cells.map(String::as_str)))
 }
 
 fn check_keys<'a>(mut keys: impl ExactSizeIterator<Item = &'a String>) -> Result<(), LabelError> {

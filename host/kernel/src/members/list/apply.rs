@@ -140,10 +140,10 @@ impl State {
         let neighbours = Neighbours::of(self, list, &dropped)?;
         let mut changes: Vec<_> = dropped.into_iter().map(|node| (RowEffect::Dropped, node, None)).collect();
 
-        let effects = rows.iter().filter_map(|row| {
+        let updates = rows.iter().filter_map(|row| {
             neighbours.effect_of(key_of(list, &row.id), row).ok().map(|(effect, node)| (effect, node, Some(row)))
         });
-        changes.extend(effects.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
+        changes.extend(updates.filter(|(effect, ..)| *effect != RowEffect::Unchanged));
 
         self.check_list_capacity(&changes)?;
         Ok(changes)

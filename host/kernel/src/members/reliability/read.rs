@@ -19,6 +19,21 @@ crate::named_enum! {
     }
 }
 
+/// The chances that a member goes down within 1, 6 and 24 hours, in millionths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Chances {
+    pub hour: u32,
+    pub six_hours: u32,
+    pub day: u32,
+}
+
+impl Chances {
+    /// The chances in the order of [`HORIZON_HOURS`](super::HORIZON_HOURS).
+    pub const fn by_horizon(self) -> [u32; 3] {
+        [self.hour, self.six_hours, self.day]
+    }
+}
+
 impl State {
     /// A member's past; `None` until the end of the hour in which it was first observed.
     pub fn past(&self, member: &Member) -> Option<&Past> {
@@ -64,15 +79,17 @@ impl State {
         WEEK_HOURS.saturating_sub(self.meta.calendar.as_ref().map_or(0, |calendar| calendar.observed_hours))
     }
 
-    /// The chances that a member goes down within 1, 6 and 24 hours, in millionths.
-    pub fn forecast(&self, member: &Member) -> Result<[u32; 3], NoForecast> {
+    /// The chances that a member goes down soon.
+    pub fn forecast(&self, member: &Member) -> Result<Chances, NoForecast> {
         if self.hours_until_forecasts() > 0 {
             return Err(NoForecast::FirstWeek);
         }
         if !member.hot.trusted_up {
             return Err(NoForecast::NotUp);
         }
+
         let past = self.past(member).filter(|past| past.rate.hours > 0).ok_or(NoForecast::New)?;
-        Ok(past.rate.chances(Prior::of(&self.meta.settings)))
+        let [hour, six_hours, day] = past.rate.chances(Prior::of(&self.meta.settings));
+        Ok(Chances { hour, six_hours, day })
     }
 }

@@ -148,7 +148,8 @@ fn forecasts_begin_after_a_week_and_are_for_members_that_are_up() {
 
     settle_next_hour(&mut world, &down(&["B"]));
     let forecasts = ["A", "B", "C"].map(|name| world.state.forecast(member(&world, name)));
-    assert_eq!(forecasts, [Ok([1_408, 8_254, 30_555]), Err(NoForecast::NotUp), Err(NoForecast::New)]);
+    let chances = Chances { hour: 1_408, six_hours: 8_254, day: 30_555 };
+    assert_eq!(forecasts, [Ok(chances), Err(NoForecast::NotUp), Err(NoForecast::New)]);
     assert!(minicbor::to_vec(world.state.past(member(&world, "A"))).unwrap().len() < 48);
 
     let outcome = world.settle(&down(&["A"]));

@@ -28,26 +28,48 @@ enum Fate {
     Changed,
 }
 
+/// The members with each fate, in ascending order of key.
+type Fates = BTreeMap<Fate, Vec<NodeId>>;
+
+/// The fates if one changed setting alone keeps its old value.
+struct RevertedSetting {
+    key: &'static str,
+    fates: Fates,
+}
+
 pub(super) fn effects(state: &State, now: &Settings, next: &Settings) -> Vec<SettingEffect> {
     let unchanged = run(state, now);
-    let fates_with = |settings: &Settings| fates(&unchanged, &run(state, settings));
-    let all = fates_with(next);
-    let pairs = now.entries().into_iter().zip(next.entries());
-    let changed: Vec<_> = pairs.filter(|(old, new)| !all.is_empty() && old != new).map(|(old, _)| old).collect();
+    let all = fates(&unchanged, &run(state, next));
+    if all.is_empty() {
+        return Vec::new();
+    }
 
-    // For each changed setting, the fates if it alone keeps its old value.
-    let without = |(key, old): &(&'static str, String)| {
-        let mut settings = next.clone();
-        (*key, settings.set_unchecked(key, old).map(|()| fates_with(&settings)).unwrap_or_default())
-    };
-    let without: Vec<_> = changed.iter().rev().map(without).collect();
+    let mut reverted = Vec::new();
+    for (old, new) in now.entries().into_iter().zip(next.entries()).rev() {
+        if old != new {
+            let (key, old_value) = old;
+            let fates = fates_if_reverted(state, &unchanged, next, key, &old_value);
+            reverted.push(RevertedSetting { key, fates });
+        }
+    }
 
-    let effect = |(fate, nodes): (Fate, Vec<NodeId>)| {
-        let cause = without.iter().find(|(_, fates)| fates.get(&fate) != Some(&nodes)).or(without.first())?;
+    let mut effects = Vec::new();
+    for (fate, nodes) in all {
+        // A setting causes a fate if other members have that fate with the setting's old value.
+        let cause = reverted.iter().find(|setting| setting.fates.get(&fate) != Some(&nodes));
+        let Some(cause) = cause.or(reverted.first()) else { continue };
         let text = format!("{} This affects {}.", describe(fate, &nodes, state), names(&nodes, state));
-        Some(SettingEffect { setting: cause.0, members: nodes.len() as u64, text, nodes })
-    };
-    all.into_iter().filter_map(effect).collect()
+        effects.push(SettingEffect { setting: cause.key, members: nodes.len() as u64, text, nodes });
+    }
+    effects
+}
+
+fn fates_if_reverted(state: &State, unchanged: &State, next: &Settings, key: &str, old_value: &str) -> Fates {
+    let mut settings = next.clone();
+    if settings.set_unchecked(key, old_value).is_err() {
+        return Fates::new();
+    }
+    fates(unchanged, &run(state, &settings))
 }
 
 /// The state after the first round with these settings, if nothing is observed or decided until then.
@@ -71,19 +93,21 @@ fn run(state: &State, settings: &Settings) -> State {
     copy
 }
 
-fn fates(unchanged: &State, changed: &State) -> BTreeMap<Fate, Vec<NodeId>> {
-    let mut all: BTreeMap<Fate, Vec<NodeId>> = BTreeMap::new();
+fn fates(unchanged: &State, changed: &State) -> Fates {
+    let mut all = Fates::new();
     for (node, old) in unchanged.members.iter() {
         let found = match changed.members.get(node) {
-            Some(new) => fates_of_member((unchanged, old), (changed, new)),
+            Some(new) => fates_of_member(unchanged, old, changed, new),
             None => Vec::from([Fate::Removed]),
         };
-        found.into_iter().for_each(|fate| all.entry(fate).or_default().push(*node));
+        for fate in found {
+            all.entry(fate).or_default().push(*node);
+        }
     }
     all
 }
 
-fn fates_of_member((unchanged, old): (&State, &Member), (changed, new): (&State, &Member)) -> Vec<Fate> {
+fn fates_of_member(unchanged: &State, old: &Member, changed: &State, new: &Member) -> Vec<Fate> {
     let mut found = Vec::new();
     if new.hot.until < old.hot.until {
         found.push(Fate::BanEnds(new.hot.until));
@@ -139,13 +163,16 @@ fn describe(fate: Fate, nodes: &[NodeId], state: &State) -> String {
 }
 
 fn names(nodes: &[NodeId], state: &State) -> String {
-    let name = |node: &NodeId| match state.members.get(node).map(|member| member.profile.name.as_str()) {
-        Some("") | None => node.to_string(),
-        Some(name) => name.into(),
-    };
-    let named = nodes.iter().take(NAMED_MEMBERS).map(name).collect::<Vec<_>>().join(", ");
+    let named = nodes.iter().take(NAMED_MEMBERS).map(|node| name_or_key(node, state)).collect::<Vec<_>>().join(", ");
     match nodes.len().saturating_sub(NAMED_MEMBERS) {
         0 => named,
         more => format!("{named} and {more} more"),
+    }
+}
+
+fn name_or_key(node: &NodeId, state: &State) -> String {
+    match state.members.get(node).map(|member| member.profile.name.as_str()) {
+        Some("") | None => node.to_string(),
+        Some(name) => name.into(),
     }
 }

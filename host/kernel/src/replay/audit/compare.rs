@@ -15,7 +15,7 @@ use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, points_before, rows_digest};
 use crate::points::statement::Statement;
 use crate::policies::decide::Slot;
-use crate::{ChangeLogEntry, LedgerLine, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
+use crate::{ChangeLogEntry, LedgerLine, Meta, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
 
 pub(super) type Compared = Result<(), Box<Difference>>;
 
@@ -80,21 +80,7 @@ impl Auditor {
     /// Compares the stored rows of a payout with its derived summary. The state has that summary permanently, so this also
     /// covers payouts that history no longer has.
     pub fn compare_payout(&self, derived: &Payout, rows: &[PayoutRow]) -> Result<(), Stop> {
-        let subject = |part: &str| format!("{part} of the payout {}", derived.name);
-        let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
-        let returned = rows.iter().enumerate().filter(|(position, _)| derived.is_returned(*position));
-        let returned: i128 = returned.map(|(_, row)| i128::from(row.points.0)).sum();
-        let sums = if derived.price.is_some() { points_before(rows) } else { Vec::new() };
-        let wrong_sums = rows.iter().zip(sums).filter(|(row, sum)| row.points_before != *sum).count();
-
-        let compare = || -> Compared {
-            value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))?;
-            value(&subject("points in the rows"), &points, &derived.paid.points.0.into())?;
-            value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest)?;
-            value(&subject("returned points"), &returned, &derived.returned_share().points.0.into())?;
-            value(&subject("rows with a wrong amount"), &wrong_sums, &0)
-        };
-        compare().map_err(|found| found.at(derived.round, derived.index))
+        payout(derived, rows).map_err(|found| found.at(derived.round, derived.index))
     }
 
     /// Compares a state that the cluster stored after the last command with the derived one.
@@ -104,6 +90,27 @@ impl Auditor {
             self.here(found)
         })
     }
+}
+
+fn payout(derived: &Payout, rows: &[PayoutRow]) -> Compared {
+    let mut points = 0_i128;
+    let mut returned = 0_i128;
+    for (position, row) in rows.iter().enumerate() {
+        points += i128::from(row.points.0);
+        if derived.is_returned(position) {
+            returned += i128::from(row.points.0);
+        }
+    }
+
+    let sums = if derived.price.is_some() { points_before(rows) } else { Vec::new() };
+    let wrong_sums = rows.iter().zip(sums).filter(|(row, sum)| row.points_before != *sum).count();
+
+    let subject = |part: &str| format!("{part} of the payout {}", derived.name);
+    value(&subject("number of rows"), &rows.len(), &(derived.paid.members as usize))?;
+    value(&subject("points in the rows"), &points, &derived.paid.points.0.into())?;
+    value(&subject("digest of the rows"), &rows_digest(rows), &derived.digest)?;
+    value(&subject("returned points"), &returned, &derived.returned_share().points.0.into())?;
+    value(&subject("rows with a wrong amount"), &wrong_sums, &0)
 }
 
 fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared {
@@ -116,10 +123,6 @@ fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared 
     }
 
     list("stored rounds", recorded.round.as_slice(), derived.round.as_slice(), |_| None)?;
-    let owner = |account| match account {
-        Account::Treasury | Account::Paid => None,
-        Account::Earned(key) | Account::Wallet(key) => Some(key),
-    };
     list("lines of the ledger", &recorded.lines, &derived.lines, |line| owner(line.from).or(owner(line.to)))?;
 
     if recorded.is_trimmed {
@@ -127,6 +130,13 @@ fn rows(recorded: &StoredRows, derived: &StoredRows, state: &State) -> Compared 
     }
     list("changes of standing", &recorded.moves, &derived.moves, |moved| Some(moved.node))?;
     list("lines of the change log", &recorded.changes, &derived.changes, |_| None)
+}
+
+const fn owner(account: Account) -> Option<NodeId> {
+    match account {
+        Account::Treasury | Account::Paid => None,
+        Account::Earned(key) | Account::Wallet(key) => Some(key),
+    }
 }
 
 fn states(recorded: &State, derived: &State) -> Compared {
@@ -137,14 +147,7 @@ fn states(recorded: &State, derived: &State) -> Compared {
         account(recorded, derived, *key).map_err(|found| found.about(Some(key)))?;
     }
 
-    let [recorded_meta, derived_meta] = both.map(|state| {
-        // A state that is loaded from disk has defaults for the settings that its release did not know.
-        let mut meta = state.meta.clone();
-        meta.settings.complete();
-        meta.settings_next.iter_mut().for_each(|(_, next)| next.complete());
-        meta
-    });
-    fields("cluster", &recorded_meta, &derived_meta)?;
+    fields("cluster", &completed_meta(recorded), &completed_meta(derived))?;
 
     let [recorded_payouts, derived_payouts] = both.map(|state| state.payouts.values().collect::<Vec<_>>());
     list("payouts", &recorded_payouts, &derived_payouts, |_| None)?;
@@ -164,6 +167,16 @@ fn states(recorded: &State, derived: &State) -> Compared {
     Ok(())
 }
 
+/// A state that is loaded from disk has defaults for the settings that its release did not know.
+fn completed_meta(state: &State) -> Meta {
+    let mut meta = state.meta.clone();
+    meta.settings.complete();
+    if let Some((_, next)) = &mut meta.settings_next {
+        next.complete();
+    }
+    meta
+}
+
 fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
     let stored = recorded.holding(key);
     let holding = derived.holding(key);
@@ -181,9 +194,12 @@ fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
         return Ok(());
     }
 
-    let profile = |member: &Member| Profile { reason: String::new(), ..(*member.profile).clone() };
     fields("member", &recorded.hot, &derived.hot)?;
-    fields("member", &profile(recorded), &profile(derived))
+    fields("member", &profile_without_reason(recorded), &profile_without_reason(derived))
+}
+
+fn profile_without_reason(member: &Member) -> Profile {
+    Profile { reason: String::new(), ..(*member.profile).clone() }
 }
 
 pub(super) fn statement(recorded: &Statement, derived: &Statement) -> Compared {

@@ -169,39 +169,52 @@ impl Cosigner {
     pub fn apply(&mut self, index: LogIndex, command: &Command, policies: &mut dyn Policies) -> Result<(), Stop> {
         let before = self.state().meta.settled;
         self.auditor.apply(index, command, policies)?;
-        let state = self.auditor.state();
-        let round = state.meta.settled;
+        let round = self.state().meta.settled;
         if round == before {
             return Ok(());
         }
 
         // A cluster that loses a payout must lose a round of the checkpoint too, which a restarted validator still knows.
-        let has_new_payout = core::mem::replace(&mut self.payouts, state.payouts.len()) != state.payouts.len();
+        let payouts = self.state().payouts.len();
+        let has_new_payout = payouts != self.payouts;
+        self.payouts = payouts;
 
-        if let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) {
-            compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
-                found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
-                found.at(round, index)
-            })?;
-
-            // The validator may have stopped before its signature reached the leader.
-            let is_own = self.checkpoint.as_ref().is_some_and(|own| own.statement == *anchor);
-            self.statements.extend(self.anchor.take().filter(|_| is_own && state.is_statement_due()));
-        }
-
+        self.check_anchor(index)?;
+        let state = self.auditor.state();
         if self.anchor.is_some() || round <= self.auditor.trusted_until || state.meta.cluster != self.cluster {
             return Ok(());
         }
 
         let due = self.auditor.statements.front().filter(|statement| statement.round == round);
-        let is_old = |own: &Checkpoint| round.since(own.statement.round) >= CHECKPOINT_ROUNDS;
-        if due.is_some() || has_new_payout || self.checkpoint.as_ref().is_none_or(is_old) {
+        let is_recent =
+            self.checkpoint.as_ref().is_some_and(|own| round.since(own.statement.round) < CHECKPOINT_ROUNDS);
+        if due.is_some() || has_new_payout || !is_recent {
             let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
             self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
         }
 
         self.statements.extend(due.cloned());
         self.statements.drain(..self.statements.len().saturating_sub(OPEN_STATEMENTS));
+        Ok(())
+    }
+
+    /// Compares the state with the anchor and removes the anchor, if the command at `index` has settled its round.
+    fn check_anchor(&mut self, index: LogIndex) -> Result<(), Stop> {
+        let state = self.auditor.state();
+        let round = state.meta.settled;
+        let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) else { return Ok(()) };
+
+        compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
+            found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
+            found.at(round, index)
+        })?;
+
+        // The validator may have stopped before its signature reached the leader.
+        let is_own = self.checkpoint.as_ref().is_some_and(|own| own.statement == *anchor);
+        if is_own && state.is_statement_due() {
+            self.statements.push_back(anchor.clone());
+        }
+        self.anchor = None;
         Ok(())
     }
 }

@@ -59,9 +59,10 @@ pub(super) fn check(
     let merged = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
     merged.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named), state.meta.settled)))?;
 
-    let is_seated = |seat| state.meta.seats.iter().any(|row| row.seat == seat);
-    let missing = settle.report.seats.iter().filter(|seat| !seat.reported && is_seated(seat.seat));
-    totals.missing_reports += missing.count() as u64;
+    for seat in &settle.report.seats {
+        let is_missing = !seat.reported && state.meta.seats.iter().any(|row| row.seat == seat.seat);
+        totals.missing_reports += u64::from(is_missing);
+    }
     totals.reports += settle.partials.len() as u64;
     totals.rounds += 1;
 
@@ -72,18 +73,16 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
     let open = OpenRound { round: settle.round, term: settle.term, base: base.round };
     let mut partials: Vec<PartialReport> = Vec::new();
     for signed in &settle.partials {
-        let invalid = |why: &dyn ToString| {
-            Difference::new("partial report", "valid", format!("invalid ({})", why.to_string()))
-                .about(Some(&signed.signer))
-        };
-        let partial = merge::check_signer(signed, &base.seats, &state.meta.cluster).map_err(|why| invalid(&why))?;
+        let signer = &signed.signer;
+        let partial = merge::check_signer(signed, &base.seats, &state.meta.cluster)
+            .map_err(|why| invalid_report(signer, &why))?;
         if partial.open != open {
-            return Err(invalid(&"it belongs to another round, term or base"));
+            return Err(invalid_report(signer, &"it belongs to another round, term or base"));
         }
         if partials.iter().any(|other| other.seat == partial.seat) {
-            return Err(invalid(&"the seat has two reports"));
+            return Err(invalid_report(signer, &"the seat has two reports"));
         }
-        merge::check_lengths(&partial, base.queue.len()).map_err(|why| invalid(&why))?;
+        merge::check_lengths(&partial, base.queue.len()).map_err(|why| invalid_report(signer, &why))?;
         partials.push(partial);
     }
 
@@ -96,6 +95,11 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
         return Ok(());
     }
     compare_reports(&settle.report, &derived, &state.queue)
+}
+
+fn invalid_report(signer: &NodeId, why: &dyn ToString) -> Box<Difference> {
+    let derived = format!("invalid ({})", why.to_string());
+    Difference::new("partial report", "valid", derived).about(Some(signer))
 }
 
 /// The supers sign a digest of their balances and standings, so a later change of history needs their keys. A minority
@@ -111,8 +115,7 @@ fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
 
 fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Compared {
     let node = |at: usize| queue.get(at);
-    let presence = |report: &Report| report.presence.iter().map(|code| Presence::from_code(*code)).collect::<Vec<_>>();
-    column("presence in the merged report", &presence(recorded), &presence(derived), node)?;
+    column("presence in the merged report", &presences(recorded), &presences(derived), node)?;
     column("facts in the merged report", &recorded.facts, &derived.facts, node)?;
     column("seats that pinged the node", &recorded.pinged, &derived.pinged, node)?;
     column("seats that the node answered", &recorded.answered, &derived.answered, node)?;
@@ -121,15 +124,22 @@ fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Com
         column("code of the round trip in the merged report", &recorded.rtt, &derived.rtt, node)?;
     }
 
-    let outcomes = |report: &Report| -> Vec<&str> {
-        let outcome = |at| report.checks.as_ref().map_or("none", |checks| checks.outcome(at).name());
-        (0..report.len()).map(outcome).collect()
-    };
-    column("result of the check in the merged report", &outcomes(recorded), &outcomes(derived), node)?;
-
-    let verdict = |report: &Report| if report.guard_result.is_suspect() { "suspect" } else { "trusted" };
-    value("result of the guard", &verdict(recorded), &verdict(derived))?;
+    column("result of the check in the merged report", &check_outcomes(recorded), &check_outcomes(derived), node)?;
+    value("result of the guard", &guard_verdict(recorded), &guard_verdict(derived))?;
     fields("merged report", recorded, derived)
+}
+
+fn presences(report: &Report) -> Vec<Presence> {
+    report.presence.iter().map(|code| Presence::from_code(*code)).collect()
+}
+
+fn check_outcomes(report: &Report) -> Vec<&'static str> {
+    let Some(checks) = &report.checks else { return alloc::vec!["none"; report.len()] };
+    (0..report.len()).map(|at| checks.outcome(at).name()).collect()
+}
+
+fn guard_verdict(report: &Report) -> &'static str {
+    if report.guard_result.is_suspect() { "suspect" } else { "trusted" }
 }
 
 fn check_decisions(
@@ -147,9 +157,9 @@ fn check_decisions(
     let node = |at: usize| state.queue.get(at);
     if let Some((recorded, derived)) = calls.answers(Slot::Ban, &settle.ban, &derived.ban)? {
         if recorded.standing != derived.standing {
-            let name = |code: &u8| Standing::from_policy(*code).map_or("invalid", Standing::name);
-            let names = |codes: &[u8]| codes.iter().map(name).collect::<Vec<_>>();
-            column("standing from the ban policy", &names(&recorded.standing), &names(&derived.standing), node)?;
+            let recorded_names = standing_names(&recorded.standing);
+            let derived_names = standing_names(&derived.standing);
+            column("standing from the ban policy", &recorded_names, &derived_names, node)?;
         }
         column("strikes from the ban policy", &recorded.strikes, &derived.strikes, node)?;
         column("rounds of exclusion from the ban policy", &recorded.until, &derived.until, node)?;
@@ -164,6 +174,10 @@ fn check_decisions(
         compare_memory(state, Slot::Reward, &recorded.delta, &derived.delta)?;
     }
     Ok(calls.unavailable)
+}
+
+fn standing_names(codes: &[u8]) -> Vec<&'static str> {
+    codes.iter().map(|code| Standing::from_policy(*code).map_or("invalid", Standing::name)).collect()
 }
 
 /// The repeated calls of one round.
@@ -255,8 +269,8 @@ fn compare_memory(state: &State, slot: Slot, recorded: &[u8], derived: &[u8]) ->
 
     let subject = format!("change of the {slot} policy's memory");
     let row_bytes = state.active(slot).map_or(0, |(_, row)| row.description.memory_bytes as usize);
-    let inflate = |delta| inflate_delta(delta, row_bytes * state.queue.len());
-    let (Some(recorded), Some(derived)) = (inflate(recorded), inflate(derived)) else {
+    let bytes = row_bytes * state.queue.len();
+    let (Some(recorded), Some(derived)) = (inflate_delta(recorded, bytes), inflate_delta(derived, bytes)) else {
         return Err(Difference::new(&subject, "malformed data", "valid data"));
     };
     column(&subject, &recorded, &derived, |at| state.queue.get(at.checked_div(row_bytes)?))

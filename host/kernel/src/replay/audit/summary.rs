@@ -8,6 +8,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::machine::attachment::Attachment;
+use crate::members::Member;
 use crate::points::ledger::Account;
 use crate::points::payout::Payout;
 use crate::supers::restore::report::Subject;
@@ -40,6 +41,24 @@ impl PointFlows {
         let added =
             [self.rewards, self.grants, self.restored, self.returned].into_iter().fold(self.opening, Points::plus);
         [self.taken, self.fees, self.paid_out].into_iter().fold(added, Points::minus)
+    }
+
+    fn add_line(&mut self, line: &LedgerLine, is_recovery: bool) {
+        let flow = match (line.from, line.to, line.kind) {
+            (Account::Treasury, ..) if is_recovery => Some(&mut self.restored),
+            (Account::Treasury, ..) => Some(&mut self.grants),
+            (_, Account::Treasury, LineKind::WalletFee | LineKind::RecordFee) => Some(&mut self.fees),
+            (_, Account::Treasury, _) => Some(&mut self.taken),
+            (Account::Paid, ..) => Some(&mut self.returned),
+            _ => None,
+        };
+        if let Some(flow) = flow {
+            *flow = flow.plus(line.points);
+        }
+
+        if line.to == Account::Paid {
+            self.paid_out = self.paid_out.plus(line.points);
+        }
     }
 }
 
@@ -207,27 +226,10 @@ impl Summary {
 
     fn add_line(&mut self, line: &LedgerLine, is_recovery: bool, state: &State, closing: &mut ClosedPayout) {
         let points = line.points;
-        let member = |account| match account {
-            Account::Earned(node) => state.members.get(&node).map(|member| (node, &member.profile)),
-            Account::Treasury | Account::Wallet(_) | Account::Paid => None,
-        };
+        self.flows.add_line(line, is_recovery);
 
-        let flows = &mut self.flows;
-        let mut count = |select: fn(&mut PointFlows) -> &mut Points| *select(flows) = select(flows).plus(points);
-        match (line.from, line.to, line.kind) {
-            (Account::Treasury, ..) if is_recovery => count(|flows| &mut flows.restored),
-            (Account::Treasury, ..) => count(|flows| &mut flows.grants),
-            (_, Account::Treasury, LineKind::WalletFee | LineKind::RecordFee) => count(|flows| &mut flows.fees),
-            (_, Account::Treasury, _) => count(|flows| &mut flows.taken),
-            (Account::Paid, ..) => count(|flows| &mut flows.returned),
-            _ => {}
-        }
-        if line.to == Account::Paid {
-            count(|flows| &mut flows.paid_out);
-        }
-
-        if let Some((_, payer)) = member(line.from) {
-            let number = payer.summary().number;
+        if let Some((_, payer)) = member_of(state, line.from) {
+            let number = payer.profile.summary().number;
             let underived = self.take_underived(number, points);
             if line.to == Account::Paid {
                 closing.derived = closing.derived.plus(points.minus(underived));
@@ -235,8 +237,8 @@ impl Summary {
             }
         }
 
-        let Some((node, receiver)) = member(line.to) else { return };
-        let number = receiver.summary().number;
+        let Some((node, receiver)) = member_of(state, line.to) else { return };
+        let number = receiver.profile.summary().number;
         if line.from == Account::Paid {
             let closed = state.payout(&line.reason).and_then(|payout| self.payouts.get_mut(&payout.number));
             let underived = closed.map_or(points, |closed| closed.underived.remove(&number).unwrap_or_default());
@@ -248,7 +250,7 @@ impl Summary {
         if line.from == Account::Treasury {
             let all = if is_recovery { &mut self.reissued } else { &mut self.grants };
             let before = all.get(&number).map_or(Points::ZERO, |grant| grant.points);
-            all.insert(number, Grant { node, name: receiver.name.clone(), points: before.plus(points) });
+            all.insert(number, Grant { node, name: receiver.profile.name.clone(), points: before.plus(points) });
         }
     }
 
@@ -258,6 +260,14 @@ impl Summary {
         let taken = points.min(*left);
         *left = left.minus(taken);
         taken
+    }
+}
+
+/// The member whose earned points are in the account, with its key.
+fn member_of(state: &State, account: Account) -> Option<(NodeId, &Member)> {
+    match account {
+        Account::Earned(node) => state.members.get(&node).map(|member| (node, member)),
+        Account::Treasury | Account::Wallet(_) | Account::Paid => None,
     }
 }
 

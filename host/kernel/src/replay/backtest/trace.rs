@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use super::Score;
 use crate::policies::PolicyRow;
 use crate::policies::decide::{Slot, presence};
-use crate::replay::simulation::{Decide, Rules};
+use crate::replay::simulation::{Decide, NextRound, Rules};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{
     ClusterEvent, ClusterId, Command, CreateCluster, Digest, Effects, FeatureLevel, Genesis, Ip, Join, LogIndex, Mode,
@@ -134,7 +134,8 @@ impl TraceCluster {
 
         let now_ms = self.start_ms + (round.0 - 1) * self.interval_ms;
         let seed = Digest::of(&round.0.to_le_bytes());
-        let outcome = self.state.simulate_round(self.next_index(), report, (now_ms, seed), rules, decide);
+        let next = NextRound { index: self.next_index(), report, now_ms, seed };
+        let outcome = self.state.simulate_round(next, rules, decide);
         score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
 
         if self.policies.iter().any(|(slot, policy)| self.state.rolls_back(*slot, *policy)) {
@@ -163,14 +164,7 @@ impl TraceCluster {
         }
         self.observed = if round.is_unknown { Vec::new() } else { self.latest.clone() };
 
-        let mut queued = self.state.queue.iter().map(position).peekable();
-        let outside = self.observed.iter().enumerate().filter(|(at, _)| queued.next_if_eq(at).is_none());
-        let is_banned = |node: &NodeId| {
-            self.state.members.get(node).is_some_and(|member| member.active_ban(self.state.meta.settled).is_some())
-        };
-        let up = outside.filter(|(_, presence)| **presence == Presence::Up).map(|(at, _)| key(at));
-
-        for node in up.filter(|node| !is_banned(node)).collect::<Vec<_>>() {
+        for node in self.joining_nodes() {
             self.apply(&Command::Join(Join {
                 node,
                 name: String::new(),
@@ -186,6 +180,25 @@ impl TraceCluster {
         }
     }
 
+    fn joining_nodes(&self) -> Vec<NodeId> {
+        let settled = self.state.meta.settled;
+        let mut queued = self.state.queue.iter().map(position).peekable();
+        let mut joining = Vec::new();
+        for (at, presence) in self.observed.iter().enumerate() {
+            let is_queued = queued.next_if_eq(&at).is_some();
+            if is_queued || *presence != Presence::Up {
+                continue;
+            }
+
+            let node = key(at);
+            let is_banned = self.state.members.get(&node).is_some_and(|member| member.active_ban(settled).is_some());
+            if !is_banned {
+                joining.push(node);
+            }
+        }
+        joining
+    }
+
     fn next_report(&self) -> Report {
         let state = &self.state;
         let settled = self.state.meta.settled;
@@ -199,13 +212,11 @@ impl TraceCluster {
             }
         }
 
-        let column =
-            |wanted: u8, value: u16| codes.iter().map(|code| if *code == wanted { value } else { 0 }).collect();
-        let seat = SeatReport::flawless(column(presence::UP, rtt_code(1)));
+        let seat = SeatReport::flawless(column(&codes, presence::UP, rtt_code(1)));
         let mut report = Report {
             round: settled.next(),
             term: state.meta.term,
-            facts: column(presence::DOWN, fact::MISSED),
+            facts: column(&codes, presence::DOWN, fact::MISSED),
             pinged: codes.iter().map(|code| u8::from(*code != presence::UNKNOWN)).collect(),
             answered: codes.iter().map(|code| u8::from(*code == presence::UP)).collect(),
             data: vec![0; codes.len()],
@@ -220,6 +231,11 @@ impl TraceCluster {
         report.guard_result = guard::evaluate(&report, state);
         report
     }
+}
+
+/// A column with `value` for the members whose presence code is `wanted`, and 0 for the others.
+fn column(codes: &[u8], wanted: u8, value: u16) -> Vec<u16> {
+    codes.iter().map(|code| if *code == wanted { value } else { 0 }).collect()
 }
 
 fn presence_of(observed: &[Presence], node: &NodeId) -> Presence {

@@ -36,6 +36,23 @@ const LOSSES_STEP: usize = 1_000;
 /// Compares the restored state with the later one.
 type Phase = fn(&State, &State) -> Vec<Recovery>;
 
+/// The phases of a recovery, in their order.
+struct Phases {
+    before_payouts: &'static [Phase],
+    after_payouts: &'static [Phase],
+}
+
+/// For a later state that includes the backup.
+const PHASES_WITHOUT_FORK: Phases = Phases {
+    before_payouts: &[begin, changed_keys, changed_lists, new_members, changed_owners, changed_rules],
+    after_payouts: &[claims, compensation_keys, changed_members, removals, signers],
+};
+
+const PHASES_AFTER_FORK: Phases = Phases {
+    before_payouts: &[changed_keys, missing_rows, new_members, missing_owners, stricter_rules],
+    after_payouts: &[claims, compensation_keys, signers],
+};
+
 /// What has survived in the data folder of a super.
 pub struct SurvivingFiles {
     /// A state that [complements](State::complements) the backup.
@@ -53,96 +70,42 @@ impl State {
         backup: &Self,
         files: Option<SurvivingFiles>,
         keeps_supers: bool,
-        mut rows_of: impl FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
-        mut apply: impl FnMut(&mut Self, Operation) -> Result<(), E>,
+        rows_of: impl FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
+        apply: impl FnMut(&mut Self, Operation) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut run = |state: &mut Self, steps: Vec<Recovery>| {
-            steps.into_iter().try_for_each(|step| apply(state, Operation::Recover(Box::new(step))))
-        };
+        let mut recoverer = Recoverer { state: self, backup, rows_of, apply };
         if keeps_supers {
-            let others = self.other_supers_of(files.as_ref().map_or(backup, |files| &files.state));
-            run(self, others.into_iter().map(Recovery::Super).collect())?;
+            let newest = files.as_ref().map_or(backup, |files| &files.state);
+            let others = recoverer.state.other_supers_of(newest);
+            recoverer.run(others.into_iter().map(Recovery::Super).collect())?;
         }
 
         let sources: Vec<&Self> = files.iter().map(|files| &files.state).chain([backup]).collect();
-        let steps = seals::keep_latest(self, &sources);
-        run(self, steps)?;
+        let seal_steps = seals::keep_latest(recoverer.state, &sources);
+        recoverer.run(seal_steps)?;
 
-        let mut paid = Totals::default();
-        for payout in backup.payouts.values() {
-            paid.add_all(&paid_by(Some(payout), &rows_of(payout)?));
-        }
+        let mut paid = recoverer.paid_in_backup()?;
         let backup_branches = backup.branches(paid.clone());
-        let Some(SurvivingFiles { state: later, mut payout_rows }) = files else {
-            return run(self, store_branches(backup_branches, backup.corrections()));
+        let Some(SurvivingFiles { state: later, payout_rows }) = files else {
+            return recoverer.run(store_branches(backup_branches, backup.corrections()));
         };
 
-        let (before_payouts, after_payouts): (&[Phase], &[Phase]) = if later.includes(backup) {
-            (
-                &[begin, changed_keys, changed_lists, new_members, changed_owners, changed_rules],
-                &[claims, compensation_keys, changed_members, removals, signers],
-            )
-        } else {
-            (
-                &[changed_keys, missing_rows, new_members, missing_owners, stricter_rules],
-                &[claims, compensation_keys, signers],
-            )
-        };
-        for phase in before_payouts {
-            let steps = phase(self, &later);
-            run(self, steps)?;
-        }
+        let phases = if later.includes(backup) { PHASES_WITHOUT_FORK } else { PHASES_AFTER_FORK };
+        recoverer.run_phases(phases.before_payouts, &later)?;
+        let paid_later = recoverer.recover_payouts(&later, payout_rows, &mut paid)?;
+        recoverer.run_phases(phases.after_payouts, &later)?;
 
-        let mut paid_later = Totals::default();
-        for payout in later.payouts.values() {
-            let known = backup.same_payout(payout);
-            let rows = match known {
-                Some(known) => rows_of(known)?,
-                None => payout_rows.remove(&payout.number).unwrap_or_default(),
-            };
+        let validator_steps = returning_validators(recoverer.state, backup, &later);
+        recoverer.run(validator_steps)?;
 
-            paid_later.add_all(&paid_by(Some(payout), &rows));
-            paid.subtract_all(&paid_by(self.same_payout(payout), &rows));
-            if self.same_payout(payout).is_none() {
-                let name = if self.payout(&payout.name).is_some() { second_name(payout) } else { payout.name.clone() };
-                run(self, Vec::from([Recovery::Payout(Payout { name, ..payout.clone() }, rows.clone())]))?;
-            }
+        let overdrafts = recoverer.recover_balances(&later, backup_branches, paid_later, &paid)?;
 
-            // The next payout may have paid returned points, so they must be back before it.
-            let steps = self.missing_returns(payout, &rows);
-            run(self, steps)?;
-            paid.add_all(&paid_by(self.same_payout(payout), &rows));
-        }
+        let (memory_steps, lost_memories) = memory::plan(recoverer.state, backup, &later);
+        recoverer.run(memory_steps)?;
 
-        for phase in after_payouts {
-            let steps = phase(self, &later);
-            run(self, steps)?;
-        }
-        let steps = returning_validators(self, backup, &later);
-        run(self, steps)?;
-
-        let mut branches = later.branches(paid_later);
-        let mut corrections = later.corrections();
-        if later.shares_root_with(backup) {
-            branches = branches::merge(backup_branches, branches);
-            corrections.merge(&backup.corrections());
-        } else {
-            balances::add_missing_income(&mut corrections, &later, backup);
-        }
-
-        let mut unpaid = corrections.totals();
-        branches.iter().for_each(|branch| unpaid.add_all(&branch.added));
-        unpaid.subtract_all(&paid);
-        let (steps, overdrafts) = balances::plan(self, &unpaid, &mut corrections, [&later, backup]);
-        run(self, steps)?;
-        run(self, store_branches(branches, corrections))?;
-
-        let (steps, lost_memories) = memory::plan(self, backup, &later);
-        run(self, steps)?;
-
-        let losses = super::losses::between(self, &later, lost_memories);
+        let losses = super::losses::between(recoverer.state, &later, lost_memories);
         let lost = [describe_fork(backup, &later), overdrafts, losses].concat();
-        run(self, lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
+        recoverer.run(lost.chunks(LOSSES_STEP).map(|part| Recovery::Lost(part.into())).collect())
     }
 
     /// The supers of an earlier state and those that it awaited, except the one that has restored this one.
@@ -153,9 +116,9 @@ impl State {
 
     /// This state's copy of a payout of another state. Its number may differ, and either may have its second name.
     pub fn same_payout(&self, payout: &Payout) -> Option<&Payout> {
-        let is_same =
-            |own: &&Payout| own.digest == payout.digest && second_name(own).eq_ignore_ascii_case(&second_name(payout));
-        self.payouts.values().find(is_same)
+        self.payouts
+            .values()
+            .find(|own| own.digest == payout.digest && second_name(own).eq_ignore_ascii_case(&second_name(payout)))
     }
 
     /// Whether this state has a payout of another state with all its returns.
@@ -168,11 +131,15 @@ impl State {
 
     fn missing_returns(&self, payout: &Payout, rows: &[PayoutRow]) -> Vec<Recovery> {
         let Some(own) = self.same_payout(payout) else { return Vec::new() };
-        let is_missing = |at: u32| payout.is_returned(at as usize) && !own.is_returned(at as usize);
-        let missing: Vec<_> =
-            (0..).zip(rows).filter(|(at, _)| is_missing(*at)).map(|(at, row)| (at, row.clone())).collect();
-        let step = |rows: &[(u32, PayoutRow)]| Recovery::Return(own.name.clone(), rows.into(), payout.returned_after());
-        missing.chunks(RETURNED_ROWS).map(step).collect()
+        let mut missing = Vec::new();
+        for (at, row) in (0_u32..).zip(rows) {
+            if payout.is_returned(at as usize) && !own.is_returned(at as usize) {
+                missing.push((at, row.clone()));
+            }
+        }
+
+        let chunks = missing.chunks(RETURNED_ROWS);
+        chunks.map(|rows| Recovery::Return(own.name.clone(), rows.into(), payout.returned_after())).collect()
     }
 
     /// The owner and the payout address of a member, also of a removed one.
@@ -198,6 +165,105 @@ impl State {
     /// The members of both states: the key, the member here, and the member in `later`.
     fn common_members<'a>(&'a self, later: &'a Self) -> impl Iterator<Item = (NodeId, &'a Member, &'a Member)> {
         self.members.iter().filter_map(|(node, member)| Some((*node, member, later.members.get(node)?)))
+    }
+}
+
+/// Applies steps to a restored state. The fields are the arguments of [`State::recover_from`].
+struct Recoverer<'a, R, A> {
+    state: &'a mut State,
+    backup: &'a State,
+    rows_of: R,
+    apply: A,
+}
+
+impl<E, R, A> Recoverer<'_, R, A>
+where
+    R: FnMut(&Payout) -> Result<Vec<PayoutRow>, E>,
+    A: FnMut(&mut State, Operation) -> Result<(), E>,
+{
+    fn run(&mut self, steps: Vec<Recovery>) -> Result<(), E> {
+        for step in steps {
+            (self.apply)(self.state, Operation::Recover(Box::new(step)))?;
+        }
+        Ok(())
+    }
+
+    fn run_phases(&mut self, phases: &[Phase], later: &State) -> Result<(), E> {
+        for phase in phases {
+            let steps = phase(self.state, later);
+            self.run(steps)?;
+        }
+        Ok(())
+    }
+
+    fn paid_in_backup(&mut self) -> Result<Totals, E> {
+        let mut paid = Totals::default();
+        for payout in self.backup.payouts.values() {
+            let rows = (self.rows_of)(payout)?;
+            paid.add_all(&paid_by(Some(payout), &rows));
+        }
+        Ok(paid)
+    }
+
+    /// Adds the missing payouts and returns. Updates `paid`, the points that the restored state has paid out, and returns
+    /// those that `later` has paid out.
+    fn recover_payouts(
+        &mut self,
+        later: &State,
+        mut payout_rows: BTreeMap<u32, Vec<PayoutRow>>,
+        paid: &mut Totals,
+    ) -> Result<Totals, E> {
+        let mut paid_later = Totals::default();
+        for payout in later.payouts.values() {
+            let rows = match self.backup.same_payout(payout) {
+                Some(known) => (self.rows_of)(known)?,
+                None => payout_rows.remove(&payout.number).unwrap_or_default(),
+            };
+
+            paid_later.add_all(&paid_by(Some(payout), &rows));
+            paid.subtract_all(&paid_by(self.state.same_payout(payout), &rows));
+            if self.state.same_payout(payout).is_none() {
+                let is_name_taken = self.state.payout(&payout.name).is_some();
+                let name = if is_name_taken { second_name(payout) } else { payout.name.clone() };
+                self.run(Vec::from([Recovery::Payout(Payout { name, ..payout.clone() }, rows.clone())]))?;
+            }
+
+            // The next payout may have paid returned points, so they must be back before it.
+            let steps = self.state.missing_returns(payout, &rows);
+            self.run(steps)?;
+            paid.add_all(&paid_by(self.state.same_payout(payout), &rows));
+        }
+        Ok(paid_later)
+    }
+
+    /// Corrects the balances, and stores the branches. Returns the overdrafts.
+    fn recover_balances(
+        &mut self,
+        later: &State,
+        backup_branches: Vec<Branch>,
+        paid_later: Totals,
+        paid: &Totals,
+    ) -> Result<Vec<Difference>, E> {
+        let backup = self.backup;
+        let mut branches = later.branches(paid_later);
+        let mut corrections = later.corrections();
+        if later.shares_root_with(backup) {
+            branches = branches::merge(backup_branches, branches);
+            corrections.merge(&backup.corrections());
+        } else {
+            balances::add_missing_income(&mut corrections, later, backup);
+        }
+
+        let mut unpaid = corrections.totals();
+        for branch in &branches {
+            unpaid.add_all(&branch.added);
+        }
+        unpaid.subtract_all(paid);
+
+        let (steps, overdrafts) = balances::plan(self.state, &unpaid, &mut corrections, [later, backup]);
+        self.run(steps)?;
+        self.run(store_branches(branches, corrections))?;
+        Ok(overdrafts)
     }
 }
 
@@ -246,9 +312,14 @@ fn begin(_: &State, later: &State) -> Vec<Recovery> {
 
 /// Expulsions and replacements. After them, a member has the same key in both states.
 fn changed_keys(now: &State, later: &State) -> Vec<Recovery> {
-    let is_refused_later = |key: &NodeId| later.check_key(key).is_err() && later.check_key(key) != now.check_key(key);
-    let mut keys: Vec<_> =
-        later.key_statuses().filter(|(key, _)| is_refused_later(key) && now.latest_key(key) == **key).collect();
+    let mut keys = Vec::new();
+    for (key, status) in later.key_statuses() {
+        let is_refused_later = later.check_key(key).is_err() && later.check_key(key) != now.check_key(key);
+        if is_refused_later && now.latest_key(key) == *key {
+            keys.push((key, status));
+        }
+    }
+
     // The new key of a replacement may have been replaced or expelled afterwards.
     keys.sort_by_cached_key(|(key, _)| Reverse(later.key_chain(key).count()));
 
@@ -346,11 +417,16 @@ fn retirement_of_removed(state: &State, node: NodeId) -> Option<Recovery> {
 fn changed_owners(now: &State, later: &State) -> Vec<Recovery> {
     // A member may have come and gone since the backup.
     let keys: BTreeSet<&NodeId> = later.members.keys().chain(later.wallets.keys()).collect();
-    let step = |key: &NodeId| {
-        let (owner, address) = later.owner_and_address(key)?;
-        now.has_other_owner(later, key).then(|| Recovery::Owner(*key, owner.cloned(), address.cloned()))
-    };
-    keys.into_iter().filter_map(step).collect()
+
+    let mut steps = Vec::new();
+    for key in keys {
+        if let Some((owner, address)) = later.owner_and_address(key)
+            && now.has_other_owner(later, key)
+        {
+            steps.push(Recovery::Owner(*key, owner.cloned(), address.cloned()));
+        }
+    }
+    steps
 }
 
 /// The owners and addresses of the members that have neither.
@@ -362,9 +438,12 @@ fn missing_owners(now: &State, later: &State) -> Vec<Recovery> {
 
 fn changed_rules(now: &State, later: &State) -> Vec<Recovery> {
     let approvers = later.meta.approvers.clone().filter(|list| now.meta.approvers.as_ref() != Some(list));
-    let is_private = |change: &SettingChange| Settings::keys_for(Purpose::Privacy).any(|key| key.name == change.key);
-    let settings = now.settings_changed_in(later).filter(is_private);
+    let settings = now.settings_changed_in(later).filter(is_privacy_setting);
     approvers.map(Recovery::Approvers).into_iter().chain(settings.map(Recovery::Setting)).collect()
+}
+
+fn is_privacy_setting(change: &SettingChange) -> bool {
+    Settings::keys_for(Purpose::Privacy).any(|key| key.name == change.key)
 }
 
 /// A higher version of the approvers, and settings that are more private than their defaults.
@@ -382,23 +461,24 @@ fn stricter_rules(now: &State, later: &State) -> Vec<Recovery> {
 
 /// The state has only the total of a member's claims, and the wallet of the last one. The [`balances`] correct the rest.
 fn claims(now: &State, later: &State) -> Vec<Recovery> {
-    let step = |(node, member, then): (NodeId, &Member, &Member)| {
+    let mut steps = Vec::new();
+    for (node, member, then) in now.common_members(later) {
         let points = then.claimed().minus(member.claimed());
-        if points <= Points::ZERO {
-            return None;
+        if points > Points::ZERO
+            && let Some(to) = balances::last_receiver(later, Account::Earned(node))
+        {
+            steps.push(Recovery::Claim(ClaimAgain { node, to, points, last: then.profile.claim.clone() }));
         }
-        let to = balances::last_receiver(later, Account::Earned(node))?;
-        Some(Recovery::Claim(ClaimAgain { node, to, points, last: then.profile.claim.clone() }))
-    };
-    now.common_members(later).filter_map(step).collect()
+    }
+    steps
 }
 
 fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
     let missing = later.paid_keys().filter(|paid| now.find_paid_key(paid.key).is_none());
     let mut steps: Vec<Recovery> = missing.copied().map(Recovery::CompensationKey).collect();
 
-    let is_missing = |line: &&PaidLine| now.paid_lines().binary_search(line).is_err();
-    let lines: Vec<PaidLine> = later.paid_lines().iter().filter(is_missing).copied().collect();
+    let mut lines: Vec<PaidLine> = later.paid_lines().to_vec();
+    lines.retain(|line| now.paid_lines().binary_search(line).is_err());
     steps.extend(lines.chunks(COMPENSATIONS).map(|lines| Recovery::PaidLines(lines.into())));
 
     if now.has(Feature::PaidLines) && later.unknown_lines_through() > now.unknown_lines_through() {

@@ -10,6 +10,7 @@ use kernel::{NodeId, Operation};
 use rest::input::{JsonBody, QueryParams, parse_id};
 use rest::list_query;
 use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map};
+use store::Seek;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -39,17 +40,21 @@ pub async fn keys(
     let seek = query.seek::<NodeId>()?;
 
     let freshness = app.await_freshness(query.level()).await?;
-    let read = move |state: &Cluster| {
-        let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
-            let status = KeyView::status_name(wallet.status.as_deref()?);
-            if query.status.as_deref().is_some_and(|wanted| wanted != status) {
-                return None;
-            }
-            KeyView::of(key, state)
-        });
-        Keys { keys, links }
-    };
-    app.read_limited(freshness, &app.capacity.lists, read).await
+    app.read_limited(freshness, &app.capacity.lists, move |state| {
+        list_keys(state, query.status.as_deref(), seek, limit)
+    })
+    .await
+}
+
+fn list_keys(state: &Cluster, wanted_status: Option<&str>, seek: Option<Seek<NodeId>>, limit: usize) -> Keys {
+    let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
+        let status = KeyView::status_name(wallet.status.as_deref()?);
+        if wanted_status.is_some_and(|wanted| wanted != status) {
+            return None;
+        }
+        KeyView::of(key, state)
+    });
+    Keys { keys, links }
 }
 
 /// Reads the fields of a request that say what a new member gets.

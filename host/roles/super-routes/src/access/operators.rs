@@ -59,8 +59,10 @@ pub async fn add_operator(
     let added = app.read_changed(move |state| {
         state.operators().find(|operator| operator.digest == digest).map(|operator| OperatorView::of(operator, now_ms))
     });
-    let revoked = || Problem::new(Code::UnknownOperator, "the operator was added, and has been revoked since");
-    Ok(ChangeResponse(StatusCode::CREATED, added.await?.ok_or_else(revoked)?))
+    let Some(operator) = added.await? else {
+        return Err(Problem::new(Code::UnknownOperator, "the operator was added, and has been revoked since"));
+    };
+    Ok(ChangeResponse(StatusCode::CREATED, operator))
 }
 
 /// Revokes an operator's token on all supers, and frees the name.

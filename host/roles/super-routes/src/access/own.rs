@@ -44,23 +44,27 @@ impl OwnNodes {
     }
 
     async fn read(app: &App, key: NodeId) -> Result<Self, Problem> {
-        let read = move |state: &State| {
-            // Routes lead from a replaced key to its successor, but such a key may have been stolen.
-            if let Err(replaced @ AdmissionError::Replaced(_)) = state.check_key(&key) {
-                return Err(Problem::from(replaced));
-            }
+        app.read(Freshness::LOCAL, move |state| Self::of_key(key, state)).await?.body
+    }
 
-            let mut own = Self { key: Some(key), ..Self::default() };
-            let itself = state.members.get(&key).map(|member| (&key, member));
-            for (node, member) in itself.into_iter().chain(state.owned_by(key)) {
-                own.names.insert(*node, member.profile.name.clone());
-                let keys = member.former_keys().iter().map(|(former, _)| *former).chain([*node]);
-                own.owners.extend(keys.map(|key| (key, member.owner_key())));
-            }
-            Ok(own)
-        };
+    fn of_key(key: NodeId, state: &State) -> Result<Self, Problem> {
+        // Routes lead from a replaced key to its successor, but such a key may have been stolen.
+        if let Err(replaced @ AdmissionError::Replaced(_)) = state.check_key(&key) {
+            return Err(Problem::from(replaced));
+        }
 
-        app.read(Freshness::LOCAL, read).await?.body
+        let mut own = Self { key: Some(key), ..Self::default() };
+        let itself = state.members.get(&key).map(|member| (&key, member));
+        for (node, member) in itself.into_iter().chain(state.owned_by(key)) {
+            own.names.insert(*node, member.profile.name.clone());
+
+            let owner = member.owner_key();
+            for (former, _) in member.former_keys() {
+                own.owners.insert(*former, owner);
+            }
+            own.owners.insert(*node, owner);
+        }
+        Ok(own)
     }
 
     /// Whether the key is no node and owns none.
@@ -89,8 +93,13 @@ impl OwnNodes {
 
     /// Whether a row of a payout is the key's own. It stays with the owner that it has paid.
     pub fn has_row(&self, row: &PayoutRow) -> bool {
-        let is_of_node = |owner: &Option<NodeId>| row.owner.is_none() || row.owner == *owner;
-        self.key == Some(row.owner.unwrap_or(row.node)) || self.owners.get(&row.node).is_some_and(is_of_node)
+        let paid_key = row.owner.unwrap_or(row.node);
+        if self.key == Some(paid_key) {
+            return true;
+        }
+
+        let Some(current_owner) = self.owners.get(&row.node) else { return false };
+        row.owner.is_none() || row.owner == *current_owner
     }
 
     /// Hides the address of a row that is not the key's own.

@@ -50,13 +50,49 @@ list_query! {
 /// A query with its node resolved.
 struct Filter {
     query: ChangesQuery,
-    /// The key as the client gave it, and the node's current one.
-    keys: Option<[String; 2]>,
+    keys: Option<KeyTexts>,
     /// The node's current and former keys; empty without a node.
     all_keys: Vec<NodeId>,
 }
 
+/// The keys of the query's node, as texts of the change log have them.
+struct KeyTexts {
+    /// The key as the client gave it.
+    given: String,
+    current: String,
+}
+
+impl KeyTexts {
+    fn occur_in(&self, change: &ChangeView) -> bool {
+        if change.nodes.iter().any(|named| named.node == self.current) {
+            return true;
+        }
+
+        // A node that the cluster has forgotten is only in the stored texts.
+        let stored = [Some(&change.what), change.from.as_ref(), change.to.as_ref()];
+        stored.into_iter().flatten().any(|text| text.contains(&self.given))
+    }
+}
+
+/// The result of searching an operation for the query's node.
+#[derive(Default)]
+struct OperationSearch {
+    /// Number of members that the operation names.
+    members: usize,
+    /// Set if the node is among them.
+    remark: Option<String>,
+}
+
 impl Filter {
+    fn new(query: ChangesQuery, node: Option<NodeId>, part: &SuperPart) -> Self {
+        let Some(given) = node else { return Self { query, keys: None, all_keys: Vec::new() } };
+
+        let current = part.group.read(|state| state.latest_key(&given));
+        let all_keys = part.group.read(|state| all_keys(current, state));
+        let keys = KeyTexts { given: given.to_string(), current: current.to_string() };
+        Self { query, keys: Some(keys), all_keys }
+    }
+
     /// The operation behind a change of many members, if the query is about a node. The change log has their number,
     /// and only the operation names them all.
     fn read_operation(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
@@ -73,15 +109,15 @@ impl Filter {
         Ok(store.entry(change.index)?.as_ref().and_then(Command::operation).cloned())
     }
 
-    /// The number of members that an operation names, and a remark if the node is among them.
-    fn search_operation(&self, operation: &Operation) -> (usize, Option<String>) {
+    fn search_operation(&self, operation: &Operation) -> OperationSearch {
         if let Operation::SetLabelTable(table) = operation {
-            (table.rows.len(), self.values_in(table).map(|values| format!("this node: {values}")))
-        } else {
-            let nodes = operation.selected_nodes();
-            let is_named = self.all_keys.iter().any(|key| nodes.contains(key));
-            (nodes.len(), is_named.then(|| "this node is one of them".into()))
+            let remark = self.values_in(table).map(|values| format!("this node: {values}"));
+            return OperationSearch { members: table.rows.len(), remark };
         }
+
+        let nodes = operation.selected_nodes();
+        let is_named = self.all_keys.iter().any(|key| nodes.contains(key));
+        OperationSearch { members: nodes.len(), remark: is_named.then(|| "this node is one of them".into()) }
     }
 
     /// The points that the node got in a compensation. The change log has only the sum, and the ledger has the lines.
@@ -104,34 +140,32 @@ impl Filter {
     /// Such as `bytes=5, no stake`; `None` if the table does not change the node.
     fn values_in(&self, table: &LabelTable) -> Option<String> {
         let changes = self.all_keys.iter().find_map(|key| table.changes_of(key))?;
-        let text =
-            |(key, value): (&str, &str)| if value.is_empty() { format!("no {key}") } else { format!("{key}={value}") };
-        Some(changes.into_iter().map(text).collect::<Vec<_>>().join(", "))
+
+        let mut texts = Vec::new();
+        for (key, value) in changes {
+            texts.push(if value.is_empty() { format!("no {key}") } else { format!("{key}={value}") });
+        }
+        Some(texts.join(", "))
     }
 
     fn matches(&self, change: &ChangeView, has_remark: bool) -> bool {
         let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
-        let stored = || [Some(&change.what), change.from.as_ref(), change.to.as_ref()].into_iter().flatten();
-
-        // A node that the cluster has forgotten is only in the stored texts.
-        let names_node = |[given, current]: &[String; 2]| {
-            change.nodes.iter().any(|named| named.node == *current) || stored().any(|text| text.contains(given))
-        };
-
-        let has_words = |search: &str| {
-            let shown = [&change.text, &change.author].into_iter().chain(&change.reason);
-            let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
-            let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
-            search.to_lowercase().split_whitespace().all(|word| all.contains(word))
-        };
 
         topic.as_deref().is_none_or(|topic| change.topic == topic)
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
             && routine.is_none_or(|routine| change.routine == routine)
-            && (has_remark || self.keys.as_ref().is_none_or(names_node))
-            && search.as_deref().is_none_or(has_words)
+            && (has_remark || self.keys.as_ref().is_none_or(|keys| keys.occur_in(change)))
+            && search.as_deref().is_none_or(|search| has_words(change, search))
     }
+}
+
+/// Whether the texts that readers see of a change have all words of `search`, in any case.
+fn has_words(change: &ChangeView, search: &str) -> bool {
+    let shown = [&change.text, &change.author].into_iter().chain(&change.reason);
+    let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
+    let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
+    search.to_lowercase().split_whitespace().all(|word| all.contains(word))
 }
 
 /// Lists the changes of the cluster: what changed, who changed it, when and why.
@@ -157,13 +191,9 @@ pub async fn changes(
     app.history(
         freshness,
         move |store| {
-            let keys = node.map(|node| [node, part.group.read(|state| state.latest_key(&node))]);
-            let all_keys = match keys {
-                Some([_, node]) => part.group.read(|state| all_keys(node, state)),
-                None => Vec::new(),
-            };
-            let filter = Filter { query, all_keys, keys: keys.map(|keys| keys.map(|key| key.to_string())) };
-            Ok((read_page(&part, &filter, seek, limit)?, store.changes_since()?))
+            let filter = Filter::new(query, node, &part);
+            let page = read_page(&part, &filter, seek, limit)?;
+            Ok((page, store.changes_since()?))
         },
         move |(page, since), state| Changes {
             links: history_links(&page, seek.as_ref(), since, state),
@@ -198,16 +228,17 @@ fn read_page(
         };
         let rows = part.store.changes(seek, batch)?;
         read += rows.items.len();
+
         let mut context = part.group.read(|state| ChangeContext::read(&rows.items, state));
         context.complete(|digest| part.store.past_policy(digest))?;
 
         for change in &rows.items {
             let operation = filter.read_operation(&part.store, change)?;
-            let (members, remark) = operation.map_or((0, None), |operation| filter.search_operation(&operation));
-            read += members / MEMBERS_PER_ROW;
+            let search = operation.map(|operation| filter.search_operation(&operation)).unwrap_or_default();
+            read += search.members / MEMBERS_PER_ROW;
 
             let mut view = ChangeView::of(change, &context);
-            let remark = remark.or(filter.granted_in(&part.store, change)?);
+            let remark = search.remark.or(filter.granted_in(&part.store, change)?);
             if let Some(remark) = &remark {
                 view.text += &format!("; {remark}");
             }
@@ -227,8 +258,12 @@ fn read_page(
         seek = ahead;
     };
 
-    let key = |change: &ChangeView| LineKey { index: LogIndex(change.index), part: change.part };
-    found.sort_by_key(key);
+    found.sort_by_key(position_of);
     let has_others = has_others.unwrap_or_default();
-    Ok(Page::new(found, limit, direction, has_others, key).stopped_at(direction, stopped_at, has_others))
+    let page = Page::new(found, limit, direction, has_others, position_of);
+    Ok(page.stopped_at(direction, stopped_at, has_others))
+}
+
+fn position_of(change: &ChangeView) -> LineKey {
+    LineKey { index: LogIndex(change.index), part: change.part }
 }

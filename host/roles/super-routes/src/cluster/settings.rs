@@ -28,8 +28,8 @@ pub async fn settings(
     known: IfNoneMatch,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<SettingsView>, Problem> {
-    let read_settings = |state: &Cluster| (state.settings_tag(), SettingsView::of(state));
-    let read = app.read(app.await_freshness(query.level()).await?, read_settings).await?;
+    let freshness = app.await_freshness(query.level()).await?;
+    let read = app.read(freshness, |state| (state.settings_tag(), SettingsView::of(state))).await?;
     Ok(Tagged::cacheable(read, &known))
 }
 
@@ -40,26 +40,33 @@ pub async fn setting_keys() -> Json<SettingKeys> {
 }
 
 fn setting_changes(body: &SetBody) -> Result<Vec<SettingChange>, Problem> {
-    let change = |(key, value): (&String, &Value)| match value {
-        Value::String(text) => Ok(SettingChange { key: key.clone(), value: text.clone() }),
-        Value::Bool(_) | Value::Number(_) => Ok(SettingChange { key: key.clone(), value: value.to_string() }),
-        Value::Null | Value::Array(_) | Value::Object(_) => {
-            let detail = format!("settings.{key}: expected a whole number, true or false, or text");
-            Err(Problem::new(Code::BadJson, detail))
-        }
-    };
-
-    body.settings.iter().map(change).collect()
+    let mut changes = Vec::new();
+    for (key, value) in &body.settings {
+        let text = match value {
+            Value::String(text) => text.clone(),
+            Value::Bool(_) | Value::Number(_) => value.to_string(),
+            Value::Null | Value::Array(_) | Value::Object(_) => {
+                let detail = format!("settings.{key}: expected a whole number, true or false, or text");
+                return Err(Problem::new(Code::BadJson, detail));
+            }
+        };
+        changes.push(SettingChange { key: key.clone(), value: text });
+    }
+    Ok(changes)
 }
 
 fn setting_warnings(state: &Cluster, changes: &[SettingChange]) -> Result<Vec<Warning>, Rejection> {
-    let warning = |SettingEffect { setting, members, text, nodes }| Warning {
-        setting: setting.into(),
-        members,
-        text,
-        nodes: nodes.iter().map(ToString::to_string).collect(),
-    };
-    Ok(state.preview_settings(changes)?.into_iter().map(warning).collect())
+    let effects = state.preview_settings(changes)?;
+    Ok(effects.into_iter().map(warning_of).collect())
+}
+
+fn warning_of(effect: SettingEffect) -> Warning {
+    Warning {
+        setting: effect.setting.into(),
+        members: effect.members,
+        text: effect.text,
+        nodes: effect.nodes.iter().map(ToString::to_string).collect(),
+    }
 }
 
 /// Changes settings, either all or none.
@@ -97,17 +104,19 @@ pub async fn preview(
     JsonBody(body): JsonBody<SetBody>,
 ) -> Result<ChangeResponse<SettingsPreview>, Problem> {
     let changes = setting_changes(&body)?;
-    let preview = move |state: &Cluster| -> Result<SettingsPreview, Rejection> {
-        let now = state.latest_settings();
-        let next = state.settings_with(&changes)?;
-        let warnings = setting_warnings(state, &changes)?;
+    let freshness = app.await_linearizable().await?;
+    let preview = app.read(freshness, move |state| preview_changes(state, &changes)).await?.body?;
+    Ok(ChangeResponse(StatusCode::OK, preview))
+}
 
-        let enforces = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
-        let note = (enforces && warnings.is_empty()).then(|| {
-            format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
-        });
-        Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
-    };
+fn preview_changes(state: &Cluster, changes: &[SettingChange]) -> Result<SettingsPreview, Rejection> {
+    let now = state.latest_settings();
+    let next = state.settings_with(changes)?;
+    let warnings = setting_warnings(state, changes)?;
 
-    Ok(ChangeResponse(StatusCode::OK, app.read(app.await_linearizable().await?, preview).await?.body?))
+    let starts_enforcing = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
+    let note = (starts_enforcing && warnings.is_empty()).then(|| {
+        format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
+    });
+    Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
 }

@@ -14,8 +14,14 @@ const WEEK_MS: u64 = 7 * 24 * 3_600_000;
 /// More than a member can have in a week.
 const MAX_IN_WEEK: usize = 1_000;
 
-/// The latest outages, newest first, and the sum of the last week. Blocks the thread.
-pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageView>, OutageSum), StoreError> {
+pub(super) struct Outages {
+    /// The latest outages, newest first.
+    pub latest: Vec<OutageView>,
+    pub last_week: OutageSum,
+}
+
+/// Blocks the thread.
+pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<Outages, StoreError> {
     let now_ms = reader.now_ms;
     let week = Period { from_ms: now_ms.saturating_sub(WEEK_MS), ..Period::ALL };
 
@@ -28,7 +34,8 @@ pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<(Vec<OutageVi
         }
     }
 
-    Ok((reader.latest(store)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect(), sum))
+    let latest = reader.latest(store)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect();
+    Ok(Outages { latest, last_week: sum })
 }
 
 pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
@@ -45,7 +52,9 @@ pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
         ),
     };
 
-    let sentence =
-        |outage: &OutageView| Sentence::from("From ").time(outage.from_ms).text(format!(" {}.", outage.course()));
-    [Sentence::from(sum)].into_iter().chain(explanation.outages.iter().map(sentence)).collect()
+    let mut text = vec![Sentence::from(sum)];
+    for outage in &explanation.outages {
+        text.push(Sentence::from("From ").time(outage.from_ms).text(format!(" {}.", outage.course())));
+    }
+    text
 }

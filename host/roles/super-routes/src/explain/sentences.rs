@@ -3,7 +3,7 @@
 use api::kinds::AutomaticMove;
 use api::text::format_utc;
 use api::view::MoveView;
-use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SightingView};
+use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SeenView, SightingView};
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
 use kernel::round::blame::ExcuseKind;
@@ -135,8 +135,35 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     };
 
     let has_answered = checks::has_answered(seen, background);
+    let mut text = vec![presence_sentence(seen, has_answered, background)];
+    text.extend(FACTS.into_iter().filter(|(bit, _)| background.facts & bit != 0).map(|(_, fact)| String::from(fact)));
+    let pings = seen.supers.iter().zip(&background.pings);
+    text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
+    if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
+        let what =
+            if seen.checks.is_some() || background.was_listed { "It was last up" } else { "Its last answer was" };
+        text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
+    }
+
+    let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
+    text.extend(recent_rounds(background));
+
+    if let Some(all) = &explanation.summary {
+        text.push(
+            format!(
+                "All nodes, as the policies got them: {} up, {} down, {} unknown (not observed, or excused).",
+                all.up, all.down, all.unknown
+            )
+            .into(),
+        );
+    }
+
+    text
+}
+
+fn presence_sentence(seen: &SeenView, has_answered: bool, background: &Background) -> String {
     let observation = background.in_round.map(|facts| facts.observation);
-    let mut text: Vec<String> = vec![match seen.presence.as_deref() {
+    match seen.presence.as_deref() {
         _ if background.was_listed => listed::seen(seen, observation).into(),
         presence if has_answered && presence == Presence::Down.name() => {
             "The node was down: it answered, but its service failed the check.".into()
@@ -149,37 +176,22 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
         None if has_answered => "The node answered, but the round counts neither for nor against it.".into(),
         Some(presence) => format!("The node was {presence}."),
         None => "No super had a fair chance to see the node. That does not count as a miss.".into(),
-    }];
-
-    text.extend(FACTS.into_iter().filter(|(bit, _)| background.facts & bit != 0).map(|(_, fact)| String::from(fact)));
-    let pings = seen.supers.iter().zip(&background.pings);
-    text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
-    if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
-        let what =
-            if seen.checks.is_some() || background.was_listed { "It was last up" } else { "Its last answer was" };
-        text.push(format!("{what} in round {last}, {} earlier.", rounds(explanation.round - last)));
     }
+}
 
-    let mut text: Vec<Sentence> = text.into_iter().map(Sentence::from).collect();
+/// The strip of the rounds up to the explained one, and their excuses. Empty unless there are several rounds.
+fn recent_rounds(background: &Background) -> Vec<Sentence> {
     let strip = strip_of(&background.recent);
-    if strip.len() > 1 {
-        let rare = [('c', " c failed check,"), ('?', " ? doubtful,"), ('m', " m maintenance,")];
-        let rare: String = rare.into_iter().filter(|(mark, _)| strip.contains(*mark)).map(|(_, text)| text).collect();
-        let legend = format!("+ up, x down,{rare} . not observed");
-        text.push(Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len())));
-        text.extend(facts::earlier_excuses(background));
+    if strip.len() <= 1 {
+        return Vec::new();
     }
 
-    if let Some(all) = &explanation.summary {
-        text.push(
-            format!(
-                "All nodes, as the policies got them: {} up, {} down, {} unknown (not observed, or excused).",
-                all.up, all.down, all.unknown
-            )
-            .into(),
-        );
-    }
+    let rare_marks = [('c', " c failed check,"), ('?', " ? doubtful,"), ('m', " m maintenance,")];
+    let rare: String = rare_marks.into_iter().filter(|(mark, _)| strip.contains(*mark)).map(|(_, text)| text).collect();
+    let legend = format!("+ up, x down,{rare} . not observed");
 
+    let mut text = vec![Sentence::recent(format!("The {} rounds up to this one: {strip} ({legend})", strip.len()))];
+    text.extend(facts::earlier_excuses(background));
     text
 }
 
@@ -235,12 +247,11 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
             let reason = because(said.as_ref());
             text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
             text.extend(listed::kept_suspended(explanation, background));
-            text.extend(
-                exceptions
-                    .iter()
-                    .filter_map(|exception| exception_sentences(*exception, departure(explanation, background)).0)
-                    .map(Sentence::from),
-            );
+
+            let departure = departure(explanation, background);
+            for exception in exceptions {
+                text.extend(effect_on_verdict(*exception, departure).map(Sentence::from));
+            }
         }
     }
 
@@ -323,12 +334,10 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         return text;
     }
 
-    text.extend(
-        exceptions
-            .iter()
-            .filter_map(|exception| exception_sentences(*exception, departure(explanation, background)).1)
-            .map(Sentence::from),
-    );
+    let departure = departure(explanation, background);
+    for exception in exceptions {
+        text.extend(effect_on_points(*exception, departure).map(Sentence::from));
+    }
 
     if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
         let condition = if background.was_listed {
@@ -373,70 +382,65 @@ fn departure(explanation: &Explanation, background: &Background) -> Departure {
     }
 }
 
-/// What an exception means for the verdict, and for the points.
-const fn exception_sentences(
-    exception: Exception,
-    departure: Departure,
-) -> (Option<&'static str>, Option<&'static str>) {
-    let was_expelled = matches!(departure, Departure::Expelled);
-    let was_dropped = matches!(departure, Departure::Dropped);
-
-    match exception {
-        Exception::Goodbye if was_expelled => {
-            (Some("The verdict had no effect, because an operator had expelled the node."), None)
-        }
-        Exception::Away if was_expelled => {
-            (None, Some("In its last round, an expelled node is paid only if it was up."))
-        }
-        Exception::Goodbye if was_dropped => {
-            (Some("The verdict had no effect, because the node had been dropped from its list."), None)
-        }
-        Exception::Away if was_dropped => {
-            (None, Some("In its last round, a node is paid only if it passed its check."))
-        }
+/// What an exception means for the verdict; `None` if it concerns only the points.
+const fn effect_on_verdict(exception: Exception, departure: Departure) -> Option<&'static str> {
+    Some(match exception {
+        Exception::Goodbye => match departure {
+            Departure::Goodbye => "The verdict had no effect, because the node had said goodbye.",
+            Departure::Expelled => "The verdict had no effect, because an operator had expelled the node.",
+            Departure::Dropped => "The verdict had no effect, because the node had been dropped from its list.",
+        },
         Exception::SuspensionHeld => {
-            (Some("A guardrail held the suspension for an operator, because too many nodes had been excluded."), None)
+            "A guardrail held the suspension for an operator, because too many nodes had been excluded."
         }
-        Exception::BanHeld => {
-            (Some("A guardrail held the ban for an operator, because too many nodes had been excluded."), None)
-        }
-        Exception::BanDeferred => {
-            (Some("The ban was postponed, because the number of bans per round is limited."), None)
-        }
-        Exception::EarlierBan => (Some("A ban that was postponed in an earlier round replaced this verdict."), None),
-        Exception::ServingBan => (Some("The verdict had no effect, because the node was serving a ban."), None),
-        Exception::Probation => (Some("The node stayed on probation, whose rounds were not over."), None),
-        Exception::Goodbye => (Some("The verdict had no effect, because the node had said goodbye."), None),
+        Exception::BanHeld => "A guardrail held the ban for an operator, because too many nodes had been excluded.",
+        Exception::BanDeferred => "The ban was postponed, because the number of bans per round is limited.",
+        Exception::EarlierBan => "A ban that was postponed in an earlier round replaced this verdict.",
+        Exception::ServingBan => "The verdict had no effect, because the node was serving a ban.",
+        Exception::Probation => "The node stayed on probation, whose rounds were not over.",
         Exception::Overridden => {
-            (Some("The verdict had no effect, because an operator had decided on the node during the round."), None)
+            "The verdict had no effect, because an operator had decided on the node during the round."
         }
-        Exception::Outdated => (
-            Some("The verdict had no effect, because the node's protocol version was not accepted."),
-            Some("A node whose protocol version is not accepted is not paid."),
-        ),
-        Exception::Retired => (
-            Some("The verdict had no effect, because the owner had retired the node."),
-            Some("A retired node is not paid."),
-        ),
-        Exception::Outage => (
-            Some(
-                "The verdict had no effect: the node was not seen since an outage of the supers, which may have lost \
-                 its goodbye. It left the queue without a strike.",
-            ),
-            None,
-        ),
+        Exception::Outdated => "The verdict had no effect, because the node's protocol version was not accepted.",
+        Exception::Retired => "The verdict had no effect, because the owner had retired the node.",
+        Exception::Outage => {
+            "The verdict had no effect: the node was not seen since an outage of the supers, which may have lost \
+             its goodbye. It left the queue without a strike."
+        }
         Exception::SuspectRound => {
-            (Some("The verdict had no effect, because a suspect round only clears strikes and ends suspensions."), None)
+            "The verdict had no effect, because a suspect round only clears strikes and ends suspensions."
         }
+        Exception::PointsWithheld | Exception::Away | Exception::PointsLimited => return None,
+    })
+}
+
+/// What an exception means for the points; `None` if it concerns only the verdict.
+const fn effect_on_points(exception: Exception, departure: Departure) -> Option<&'static str> {
+    Some(match exception {
+        Exception::Away => match departure {
+            Departure::Goodbye => "After a goodbye, a node is paid only if it answered.",
+            Departure::Expelled => "In its last round, an expelled node is paid only if it was up.",
+            Departure::Dropped => "In its last round, a node is paid only if it passed its check.",
+        },
+        Exception::Outdated => "A node whose protocol version is not accepted is not paid.",
+        Exception::Retired => "A retired node is not paid.",
         Exception::PointsWithheld => {
-            (None, Some("The policy's points were withheld, because the node ended the round suspended or banned."))
+            "The policy's points were withheld, because the node ended the round suspended or banned."
         }
-        Exception::Away => (None, Some("After a goodbye, a node is paid only if it answered.")),
-        Exception::PointsLimited => (
-            None,
-            Some("The policy asked for more, but the node's balance or the limit of all points allowed no more."),
-        ),
-    }
+        Exception::PointsLimited => {
+            "The policy asked for more, but the node's balance or the limit of all points allowed no more."
+        }
+        Exception::Goodbye
+        | Exception::SuspensionHeld
+        | Exception::BanHeld
+        | Exception::BanDeferred
+        | Exception::EarlierBan
+        | Exception::ServingBan
+        | Exception::Probation
+        | Exception::Overridden
+        | Exception::Outage
+        | Exception::SuspectRound => return None,
+    })
 }
 
 fn is_enforced(explanation: &Explanation, background: &Background) -> bool {

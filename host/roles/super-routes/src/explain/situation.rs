@@ -2,7 +2,7 @@
 
 use api::text::without_standing;
 use api::view::explanation::{Explanation, Situation};
-use api::view::{FormerKey, KeyView, NodeWarning, StateView};
+use api::view::{FormerKey, KeyView, MaintenanceWindow, NodeWarning, StateView};
 use kernel::Standing;
 use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::members::labels::parse_number;
@@ -30,44 +30,18 @@ fn standing_because(standing: &str, reason: Option<&String>) -> String {
 pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let now = &explanation.now;
     let name = label(explanation.name.as_ref(), &explanation.node);
-    if let Some(KeyView { time_ms, reason, .. }) = &now.expelled {
-        let mut expelled = Sentence::from(format!("An operator expelled {name}"));
-        if let Some(ms) = time_ms {
-            expelled = expelled.text(" at ").time(*ms);
-        }
-
-        let effect = if now.list.is_some() { "No super checks it any more." } else { "Its key cannot connect again." };
-        let points = if now.pays || background.has_points { " Its earned points can still be claimed." } else { "" };
-        let consequence = format!("{effect}{points}");
-        return [expelled.text(because(reason.as_ref())), consequence.into()]
-            .into_iter()
-            .chain(state(&now.state))
-            .collect();
+    if let Some(key) = &now.expelled {
+        return expulsion(&name, key, now, background);
     }
 
     let mut text = facts::opening(&name, explanation, background);
     text.extend(state(&now.state));
-
-    let word = if background.serves_ban { Standing::Banned.name() } else { &now.standing };
-    let standing = standing_because(word, now.reason.as_ref());
-    if background.standing == Standing::Good && facts::names_excuse(now, background) {
-        text.push(format!("Meanwhile, {name} stays {standing}").into());
-    } else {
-        // The standing outlasts its ban until the node returns.
-        let verb = if word == Standing::Banned.name() && now.until_ms.is_none() { "was" } else { "is" };
-        text.push(format!("{name} {verb} {standing}").into());
-    }
-
+    text.push(standing_sentence(&name, now, background));
     text.extend(consequence(now, background));
     text.extend(now.number_labels.iter().map(|(key, value)| number_label(key, value)));
     text.extend(now.list.iter().flat_map(|list| listed::origin(list, now)));
 
-    text.extend(now.maintenance.as_ref().map(|window| {
-        let author = if window.is_by_operator() { "An operator" } else { "Its owner" };
-        let reason = window.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
-        let start = Sentence::from(format!("{author} has declared maintenance{reason} from ")).time(window.start_ms);
-        start.text(" to ").time(window.end_ms).text(".")
-    }));
+    text.extend(now.maintenance.as_ref().map(maintenance_sentence));
     text.extend(now.held.as_ref().map(|held| {
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
@@ -89,6 +63,40 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text
 }
 
+/// All sentences about the situation of an expelled member.
+fn expulsion(name: &str, key: &KeyView, now: &Situation, background: &Background) -> Vec<Sentence> {
+    let mut expelled = Sentence::from(format!("An operator expelled {name}"));
+    if let Some(ms) = key.time_ms {
+        expelled = expelled.text(" at ").time(ms);
+    }
+
+    let effect = if now.list.is_some() { "No super checks it any more." } else { "Its key cannot connect again." };
+    let points = if now.pays || background.has_points { " Its earned points can still be claimed." } else { "" };
+
+    let mut text = vec![expelled.text(because(key.reason.as_ref())), Sentence::from(format!("{effect}{points}"))];
+    text.extend(state(&now.state));
+    text
+}
+
+fn standing_sentence(name: &str, now: &Situation, background: &Background) -> Sentence {
+    let word = if background.serves_ban { Standing::Banned.name() } else { &now.standing };
+    let standing = standing_because(word, now.reason.as_ref());
+    if background.standing == Standing::Good && facts::names_excuse(now, background) {
+        return format!("Meanwhile, {name} stays {standing}").into();
+    }
+
+    // The standing outlasts its ban until the node returns.
+    let verb = if word == Standing::Banned.name() && now.until_ms.is_none() { "was" } else { "is" };
+    format!("{name} {verb} {standing}").into()
+}
+
+fn maintenance_sentence(window: &MaintenanceWindow) -> Sentence {
+    let author = if window.is_by_operator() { "An operator" } else { "Its owner" };
+    let reason = window.reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let start = Sentence::from(format!("{author} has declared maintenance{reason} from ")).time(window.start_ms);
+    start.text(" to ").time(window.end_ms).text(".")
+}
+
 fn warning_sentence(warning: &NodeWarning) -> Sentence {
     let mut text = warning.text.clone();
     // These two say what has happened, and not what may.
@@ -107,27 +115,43 @@ fn number_label(key: &str, value: &str) -> Sentence {
     }
 }
 
+/// The last round of a ban or a suspension.
+#[derive(Clone, Copy)]
+struct ExclusionEnd {
+    round: u64,
+    time_ms: u64,
+}
+
+impl ExclusionEnd {
+    fn of(now: &Situation) -> Option<Self> {
+        Some(Self { round: now.until_round?, time_ms: now.until_ms? })
+    }
+
+    /// Completes a sentence with the round and its time.
+    fn sentence(self, start: &str) -> Sentence {
+        Sentence::from(format!("{start} round {}, at about ", self.round)).time(self.time_ms).text(".")
+    }
+}
+
 /// What the standing means for the member.
 fn consequence(now: &Situation, background: &Background) -> Option<Sentence> {
-    let until =
-        |start: &str, (round, ms): (u64, u64)| Sentence::from(format!("{start} round {round}, at about ")).time(ms);
     let is_listed = now.list.is_some();
     let unpaid =
         if is_listed { "It is checked, but gets neither traffic nor pay" } else { "It is pinged but not paid" };
 
-    Some(match (background.standing, now.until_round.zip(now.until_ms)) {
+    Some(match (background.standing, ExclusionEnd::of(now)) {
         _ if now.retired && is_listed => "Its owner has retired it.".into(),
         _ if now.retired => "Its owner has retired it, so it cannot connect again.".into(),
-        (Standing::Banned, Some(end)) => until("The ban ends after", end).text("."),
+        (Standing::Banned, Some(end)) => end.sentence("The ban ends after"),
         (Standing::Banned, None) if is_listed => "The ban is over. The node returns on probation.".into(),
         _ if listed::is_left_out(now) => return None,
         (Standing::Banned, None) => "The ban is over. The node returns on probation when it connects.".into(),
         _ if now.out => "It is absent, so it is neither pinged nor paid until it connects again.".into(),
-        (_, Some(end)) if background.serves_ban => until(&format!("{unpaid}. The ban ends after"), end).text("."),
+        (_, Some(end)) if background.serves_ban => end.sentence(&format!("{unpaid}. The ban ends after")),
         (_, None) if background.serves_ban => {
             "Its ban is over. The node returns on probation when it passes a check.".into()
         }
-        (Standing::Suspended, Some(end)) => until(&format!("{unpaid}. The earliest return is"), end).text("."),
+        (Standing::Suspended, Some(end)) => end.sentence(&format!("{unpaid}. The earliest return is")),
         (Standing::Suspended, None) if is_listed => {
             format!("{unpaid}, until it passes again and the ban policy ends the suspension.").into()
         }

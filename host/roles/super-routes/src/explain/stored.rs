@@ -10,7 +10,7 @@ use kernel::round::Presence;
 use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation, RoundFacts};
 use kernel::settlement::exceptions::Exception;
-use kernel::settlement::grounds::{Grounds, Hits};
+use kernel::settlement::grounds::{BanRecord, Grounds, Hits};
 use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
 use store::{MoveKey, Seek, Store, StoreError};
 use supernode::incident::{self, PAGE};
@@ -32,8 +32,7 @@ pub(super) struct StoredRound {
     pub grounds: Option<Grounds>,
     /// `None` if the member was out, or the round is deleted.
     pub facts: Option<RoundFacts>,
-    /// The member's points and their reason code.
-    pub reward: Option<(i64, u16)>,
+    pub reward: Option<Reward>,
     pub exceptions: Vec<Exception>,
     /// The move that a guardrail held in the last settled round.
     pub last_held: Option<Standing>,
@@ -42,12 +41,58 @@ pub(super) struct StoredRound {
     pub recent_excuses: Vec<ExcuseKind>,
     pub last_up: RoundId,
     pub moves: Vec<Move>,
-    pub others: Option<(Hits, Vec<Move>)>,
+    pub others: Option<Others>,
     pub ban_rounds: Vec<u64>,
     /// The member's last incident, whichever round this is.
     pub incident: Option<Incident>,
     /// The member's part of the round that led to its standing; `None` if that is neither warned nor worse.
     pub cause_grounds: Option<Grounds>,
+}
+
+/// The member's points in a round.
+#[derive(Clone, Copy)]
+pub(super) struct Reward {
+    pub points: i64,
+    /// The reward policy's reason code.
+    pub reason: u16,
+}
+
+impl Reward {
+    /// The reward of the member that has the position `at` in the record.
+    fn of(record: &RoundRecord, at: usize) -> Self {
+        let points = record.points.get(at).copied().unwrap_or(0);
+        let reason = record.reasons.get(at).copied().unwrap_or(0);
+        Self { points, reason }
+    }
+}
+
+/// The other members that were warned, suspended or banned in a round.
+pub(super) struct Others {
+    pub hits: Hits,
+    /// The changes of the first of them.
+    pub named: Vec<Move>,
+}
+
+impl Others {
+    /// `None` if some changes of the round may be deleted, and the member has no `ban` that has counted them.
+    fn read(
+        store: &Store,
+        own: &[Move],
+        round: RoundId,
+        record: Option<&RoundRecord>,
+        ban: Option<&BanRecord>,
+    ) -> Result<Option<Self>, StoreError> {
+        let RoundMoves { count, hits, named } = read_others(store, own, round)?;
+
+        // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
+        let is_complete = record.is_some_and(|record| record.moves as usize <= count)
+            || store.moves_since()?.is_some_and(|since| since.round < Some(round));
+        Ok(match ban {
+            Some(ban) => Some(Self { hits: ban.others, named }),
+            None if is_complete => Some(Self { hits, named }),
+            None => None,
+        })
+    }
 }
 
 impl StoredRound {
@@ -71,12 +116,7 @@ impl StoredRound {
         let round = requested.or(cause_round).unwrap_or(settled);
 
         let of_round = bans.iter().filter(|ban| ban.moved.round == round);
-        let mut moves = store.moves(Some(node), Some(start_of(round)), PAGE)?.items;
-        moves.retain(|moved| moved.round == round);
-        moves.extend(of_round.clone().map(|ban| ban.moved.clone()));
-        moves.sort_by_key(|moved| moved.index);
-        moves.dedup();
-
+        let moves = read_own_moves(store, node, round, &bans)?;
         let record = store.round(round)?;
         if requested.is_some() && record.is_none() && moves.is_empty() {
             return Err(ExplainError::UnknownRound { round, settled });
@@ -93,9 +133,7 @@ impl StoredRound {
             (None, Some((record, at))) => Some(read_grounds(cluster, store, record, at)?),
             (None, None) => None,
         };
-        let reward = row.map(|(record, at)| {
-            (record.points.get(at).copied().unwrap_or(0), record.reasons.get(at).copied().unwrap_or(0))
-        });
+        let reward = row.map(|(record, at)| Reward::of(record, at));
 
         let mut exceptions = exceptions_in(record.as_ref(), &numbers);
         // A ban outlives its round. Only a ban that was postponed takes effect against the verdict.
@@ -116,15 +154,7 @@ impl StoredRound {
             recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
         let last_ups = of_round.clone().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
 
-        let RoundMoves { count, hits, named } = read_others(store, &moves, round)?;
-        // The oldest changes are deleted first, so those of the round are complete if an older one is stored.
-        let is_complete = record.as_ref().is_some_and(|record| record.moves as usize <= count)
-            || store.moves_since()?.is_some_and(|since| since.round < Some(round));
-        let others = match ban {
-            Some(ban) => Some((ban.others, named)),
-            None if is_complete => Some((hits, named)),
-            None => None,
-        };
+        let others = Others::read(store, &moves, round, record.as_ref(), ban)?;
 
         let ban_rounds = known.clone().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
         let cause_grounds = match cause_round {
@@ -224,6 +254,18 @@ pub(super) fn read_member_grounds(
 ) -> Result<Option<Grounds>, StoreError> {
     let Some(record) = store.round(round)? else { return Ok(None) };
     row_of(&record, &[member.profile.number]).map(|at| read_grounds(cluster, store, &record, at)).transpose()
+}
+
+/// The member's changes of standing in a round, in the order of the log. Its bans outlive the other changes.
+fn read_own_moves(store: &Store, node: NodeId, round: RoundId, bans: &[BanRecord]) -> Result<Vec<Move>, StoreError> {
+    let mut moves = store.moves(Some(node), Some(start_of(round)), PAGE)?.items;
+    moves.retain(|moved| moved.round == round);
+
+    let of_round = bans.iter().filter(|ban| ban.moved.round == round);
+    moves.extend(of_round.map(|ban| ban.moved.clone()));
+    moves.sort_by_key(|moved| moved.index);
+    moves.dedup();
+    Ok(moves)
 }
 
 /// The position before all changes of standing of a round.

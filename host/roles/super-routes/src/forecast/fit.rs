@@ -101,11 +101,17 @@ impl Timeline {
     /// The case of the hour that was added to the rate last; `None` if the member was not up.
     fn case(&self, age: usize) -> Option<Case> {
         let (Presence::Up, later) = self.hours.get(..=age)?.split_last()? else { return None };
-        let later = || later.iter().rev().take(OUTCOME_HOURS);
-        let first_down = later().position(|presence| *presence == Presence::Down);
-        let first_known = later().position(|presence| *presence != Presence::Unknown)?;
-        let went_down = |hours: usize| (first_known < hours).then(|| first_down.is_some_and(|at| at < hours));
-        Some(Case { rate: self.rate, went_down: HORIZON_HOURS.map(|hours| went_down(hours as usize)) })
+
+        // The newest hour comes first, so the hours that follow this one are read backwards.
+        let outcomes = later.iter().rev().take(OUTCOME_HOURS);
+        let first_down = outcomes.clone().position(|presence| *presence == Presence::Down);
+        let first_known = outcomes.clone().position(|presence| *presence != Presence::Unknown)?;
+
+        let went_down = HORIZON_HOURS.map(|hours| {
+            let horizon = hours as usize;
+            (first_known < horizon).then(|| first_down.is_some_and(|at| at < horizon))
+        });
+        Some(Case { rate: self.rate, went_down })
     }
 }
 
@@ -138,11 +144,13 @@ fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> R
         return Err(FitError::TooFewFailures { fitted_hours, failures: histogram.failures() });
     }
 
-    let mut scorers = [current, histogram.best_prior()].map(Scorer::new);
+    let mut current_scorer = Scorer::new(current);
+    let mut learned_scorer = Scorer::new(histogram.best_prior());
     replay(&mut timelines, OUTCOME_HOURS..fitted_from, scored_below, |cases| {
-        scorers.iter_mut().for_each(|scorer| scorer.add_hour(cases));
+        current_scorer.add_hour(cases);
+        learned_scorer.add_hour(cases);
     });
-    let [Some(current), Some(learned)] = scorers.map(Scorer::finish) else {
+    let (Some(current), Some(learned)) = (current_scorer.finish(), learned_scorer.finish()) else {
         return Err(FitError::NothingToScore { scored_hours });
     };
 

@@ -2,7 +2,7 @@
 
 use api::problem::{Code, Problem};
 use api::request::{BanBody, LiftBody};
-use api::view::{BanView, Banned, Bans, Changed};
+use api::view::{BanView, Banned, Bans, Cause, Changed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
@@ -10,7 +10,8 @@ use kernel::{Digest, Feature, Move, MoveCause, NodeId, Operation, Rejection, Rou
 use rest::input::{COMPENSATION_BYTES, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::parameters::{DryRunQuery, PreviewBody};
-use store::MoveKey;
+use store::{MoveKey, Store, StoreError};
+use supernode::group::Group;
 use supernode::incident::read_ban_cause;
 
 use crate::App;
@@ -35,13 +36,10 @@ pub async fn bans(
         app.await_freshness(query.level()).await?,
         move |store| {
             let page = store.moves_to(Standing::Banned, seek, limit)?;
-            let cause = |ban: &Move| match ban.by {
-                MoveCause::Policy(_) => {
-                    read_ban_cause(store, &group.read(|state| state.latest_key(&ban.node)), ban.round)
-                }
-                MoveCause::Host | MoveCause::Operator(_) => Ok(None),
-            };
-            let causes = page.items.iter().map(cause).collect::<Result<Vec<_>, _>>()?;
+            let mut causes = Vec::new();
+            for ban in &page.items {
+                causes.push(read_cause(&group, store, ban)?);
+            }
             Ok((page, causes, store.moves_since()?))
         },
         move |(page, causes, since), state| Bans {
@@ -50,6 +48,17 @@ pub async fn bans(
         },
     )
     .await
+}
+
+/// What failed before a ban; `None` unless a policy decided it. Blocks the thread.
+fn read_cause(group: &Group, store: &Store, ban: &Move) -> Result<Option<Cause>, StoreError> {
+    match ban.by {
+        MoveCause::Policy(_) => {
+            let node = group.read(|state| state.latest_key(&ban.node));
+            read_ban_cause(store, &node, ban.round)
+        }
+        MoveCause::Host | MoveCause::Operator(_) => Ok(None),
+    }
 }
 
 /// The nodes of the field `node` or `nodes`; `None` unless a request has exactly one of the two.
@@ -84,27 +93,15 @@ pub async fn ban(
     require_members(&app, key, nodes.clone()).await?;
 
     let first = nodes.first().copied();
-    let reason = body.reason.clone();
-    let is_single = body.node.is_some();
-    let answer = move |count: u64, until: RoundId, state: &Cluster| Banned {
-        node: first.filter(|_| is_single).map(|node| node.to_string()),
-        changed: (!is_single).then_some(count),
-        until_round: until.0,
-        until_ms: state.round_end_ms(until),
-        reason: reason.clone(),
-    };
+    let request = BanRequest { first, is_single: body.node.is_some(), rounds, reason: body.reason.clone() };
 
     if body.dry_run {
         if nodes.len() > 1 {
             app.require(Feature::GroupBans).await?;
         }
 
-        let preview = move |state: &Cluster| -> Result<Banned, Rejection> {
-            state.check_reason(&body.reason)?;
-            let (members, until) = state.check_ban(&nodes, rounds)?;
-            Ok(answer(members.len() as u64, until, state))
-        };
-        return Ok(ChangeResponse(StatusCode::OK, app.read(Freshness::LOCAL, preview).await?.body?));
+        let preview = app.read(Freshness::LOCAL, move |state| request.preview(&nodes, state)).await?.body?;
+        return Ok(ChangeResponse(StatusCode::OK, preview));
     }
 
     // The ban of one member works at every feature level.
@@ -114,13 +111,47 @@ pub async fn ban(
     };
     let ChangeResponse(_, Changed { changed, .. }) = apply_change(&app, by, body.reason, operation).await?;
 
-    let banned = app.read_changed(move |state| {
+    let banned = app.read_changed(move |state| request.answer(changed, request.last_round(key, state), state)).await?;
+    Ok(ChangeResponse(StatusCode::CREATED, banned))
+}
+
+/// The parts of a request for a ban that its answer needs.
+struct BanRequest {
+    /// The first node that the request names.
+    first: Option<NodeId>,
+    /// Whether the request has the field `node`, and not `nodes`.
+    is_single: bool,
+    rounds: u64,
+    reason: String,
+}
+
+impl BanRequest {
+    fn preview(&self, nodes: &[NodeId], state: &Cluster) -> Result<Banned, Rejection> {
+        state.check_reason(&self.reason)?;
+        let (members, until) = state.check_ban(nodes, self.rounds)?;
+        Ok(self.answer(members.len() as u64, until, state))
+    }
+
+    /// The last round of the applied ban. `key` is the digest of the request's idempotency key.
+    fn last_round(&self, key: Option<Digest>, state: &Cluster) -> RoundId {
         // After a repeated request, the members may have another standing already.
-        let until = settled_at_request(state, key).map(|settled| settled.plus(rounds));
-        let current = || first.and_then(|node| state.members.get(&node)).map_or(state.meta.settled, |it| it.hot.until);
-        answer(changed, until.unwrap_or_else(current), state)
-    });
-    Ok(ChangeResponse(StatusCode::CREATED, banned.await?))
+        if let Some(settled) = settled_at_request(state, key) {
+            return settled.plus(self.rounds);
+        }
+
+        let member = self.first.and_then(|node| state.members.get(&node));
+        member.map_or(state.meta.settled, |member| member.hot.until)
+    }
+
+    fn answer(&self, count: u64, until: RoundId, state: &Cluster) -> Banned {
+        Banned {
+            node: self.first.filter(|_| self.is_single).map(|node| node.to_string()),
+            changed: (!self.is_single).then_some(count),
+            until_round: until.0,
+            until_ms: state.round_end_ms(until),
+            reason: self.reason.clone(),
+        }
+    }
 }
 
 /// The members that a request pardons.
@@ -142,7 +173,9 @@ impl Lift {
         lift.ok_or_else(|| Problem::new(Code::BadJson, "name either `node`, `nodes`, or `policy` and `since`"))
     }
 
-    fn count(&self, state: &Cluster) -> Result<usize, Rejection> {
+    /// Checks the request, and counts the members that it would pardon.
+    fn preview(&self, reason: &str, state: &Cluster) -> Result<usize, Rejection> {
+        state.check_reason(reason)?;
         match self {
             Self::Nodes(nodes) => state.select_members(nodes).map(|members| members.len()),
             Self::Policy { policy, since } => Ok(state.affected_by_policy(*policy, *since).len()),
@@ -176,8 +209,7 @@ pub async fn lift(
     }
 
     if body.dry_run {
-        let preview = move |state: &Cluster| state.check_reason(&body.reason).and_then(|()| lift.count(state));
-        let count = app.read(Freshness::LOCAL, preview).await?.body?;
+        let count = app.read(Freshness::LOCAL, move |state| lift.preview(&body.reason, state)).await?.body?;
         return Ok(ChangeResponse(StatusCode::OK, Changed::new(count as u64)));
     }
     apply_change(&app, by, body.reason, lift.into_operation()).await

@@ -113,6 +113,16 @@ fn node_text(row: &LabelRowBody) -> String {
     if is_member_name(&lower) { lower } else { text.into() }
 }
 
+/// A row with the keys that its text can mean. A label without a value gets the empty text, which removes it.
+fn resolve_row(row: &LabelRowBody, named: &Candidates) -> LabelRow {
+    let nodes = named.get(&node_text(row)).cloned().unwrap_or_default();
+    let labels = row.labels.iter().map(|(key, value)| {
+        let text = value.as_ref().map(String::from).unwrap_or_default();
+        (key.clone(), text)
+    });
+    LabelRow { nodes, labels: labels.collect() }
+}
+
 /// The answer, and the operation that makes it true.
 fn plan(
     body: &LabelTableBody,
@@ -122,15 +132,8 @@ fn plan(
 ) -> Result<(LabelsSet, Vec<Operation>), Problem> {
     state.check_reason(&body.reason)?;
 
-    let row = |row: &LabelRowBody| LabelRow {
-        nodes: named.get(&node_text(row)).cloned().unwrap_or_default(),
-        labels: row
-            .labels
-            .iter()
-            .map(|(key, it)| (key.clone(), it.as_ref().map(String::from).unwrap_or_default()))
-            .collect(),
-    };
-    let plan = state.plan_labels(&body.rows.iter().map(row).collect::<Vec<_>>(), body.remove_others)?;
+    let rows: Vec<LabelRow> = body.rows.iter().map(|row| resolve_row(row, named)).collect();
+    let plan = state.plan_labels(&rows, body.remove_others)?;
     let table = plan.table();
     let answer = LabelsSet { preview_digest: table.digest().to_string(), ..LabelsSet::of(&plan, state) };
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::{RangeBounds as _, RangeInclusive};
-use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::sorting::STANDINGS;
@@ -26,7 +25,7 @@ use crate::nodes::observations::Observations;
 use crate::nodes::order::Order;
 use crate::response::ReadResponse;
 use crate::short_ids::may_be_name;
-use crate::sorted::{SortedPage, SortedPosition};
+use crate::sorted::SortedPage;
 
 list_query! {
     /// Parameters of the list of nodes.
@@ -190,25 +189,22 @@ impl Row<'_> {
 impl NodesQuery {
     /// Whether the row matches the filters. This runs before a view is created, because most rows may not match.
     pub fn matches(&self, node: &NodeId, row: Row<'_>, observations: &Observations, state: &Cluster) -> bool {
-        let is_own = |key| matches!(row, Row::Member(member) if member.belongs_to(node, key));
-        if !observations.only_about.is_none_or(is_own)
-            || self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row))
-        {
+        let member = match row {
+            Row::Member(member) => Some(member),
+            Row::Other(_) => None,
+        };
+
+        let may_see =
+            observations.only_about.is_none_or(|key| member.is_some_and(|member| member.belongs_to(node, key)));
+        if !may_see || self.keys.as_ref().is_some_and(|keys| !keys.selects(node, row)) {
             return false;
         }
 
-        let (standing, owner) = match row {
-            Row::Member(member) => (Some(member.standing_in_force(state.meta.settled).name()), member.owner_key()),
-            Row::Other(_) => (None, None),
-        };
-        let member = if let Row::Member(member) = row { Some(member) } else { None };
+        let standing = member.map(|member| member.standing_in_force(state.meta.settled).name());
+        let owner = member.and_then(Member::owner_key);
         let list = member.and_then(Member::list_entry).map(|entry| &entry.list);
-
         let matches_connection =
             |wanted: Option<bool>| wanted.is_none_or(|wanted| wanted == row.is_connected(node, observations, state));
-        let has_state = |code: &str| {
-            StateFilter::parse(code).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
-        };
 
         self.name.as_ref().is_none_or(|wanted| has_name(row.name(), wanted))
             && self.standing.as_deref().is_none_or(|wanted| standing == Some(wanted))
@@ -216,15 +212,19 @@ impl NodesQuery {
             && self.label.as_ref().is_none_or(|wanted| member.is_some_and(|member| wanted.matches(member)))
             && self.list.as_ref().is_none_or(|wanted| list == Some(wanted))
             && self.role.as_deref().is_none_or(|wanted| wanted == row.role().name())
-            && self.state.as_deref().is_none_or(has_state)
+            && self.state.as_deref().is_none_or(|wanted| has_state(node, member, wanted, state))
             && matches_connection(self.connected)
             && matches_connection(self.open)
     }
 
     /// The members that can match, if an index knows them; `None` if each member can.
     fn candidates(&self, state: &Cluster) -> Option<BTreeSet<NodeId>> {
-        let of_owner = |owner: OwnerFilter| state.owned_by(owner.0).map(|(node, _)| *node).collect();
-        self.keys.as_ref().map(|keys| keys.members(state)).or_else(|| self.owner.map(of_owner))
+        if let Some(keys) = &self.keys {
+            return Some(keys.members(state));
+        }
+
+        let OwnerFilter(owner) = self.owner?;
+        Some(state.owned_by(owner).map(|(node, _)| *node).collect())
     }
 
     fn check(&self) -> Result<(), Problem> {
@@ -233,6 +233,11 @@ impl NodesQuery {
         check_word("standing", self.standing.as_deref(), &STANDINGS)?;
         check_word("role", self.role.as_deref(), &Role::NAMES)
     }
+}
+
+/// Whether the parameter `state` selects a node. Only members have a state.
+fn has_state(node: &NodeId, member: Option<&Member>, wanted: &str, state: &Cluster) -> bool {
+    StateFilter::parse(wanted).zip(member).is_some_and(|(filter, member)| filter.selects(node, member, state))
 }
 
 /// Whether the parameter `name` selects a name. No name has a `*`.
@@ -280,51 +285,63 @@ pub async fn nodes(
     if order.is_none() && observations.only_about.is_none() {
         let seek = query.seek::<NodeId>()?;
         let freshness = app.await_freshness(query.level()).await?;
-        let read = move |state: &Cluster| page(state, &query, &observations, seek, limit, MAX_ROWS_READ);
-        return app.read_limited(freshness, &app.capacity.lists, read).await;
+        let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
+            page(state, &query, &observations, seek, limit, MAX_ROWS_READ)
+        });
+        return read.await;
     }
 
     let page = SortedPage::new(order.is_some_and(|order| order.is_descending), query.seek()?, limit);
     let freshness = app.await_freshness(query.level()).await?;
-    let observations = Arc::new(observations);
+    let sorted = SortedNodes { query, order, observations, page };
+    app.fold_members(freshness, sorted, SortedNodes::add_member, SortedNodes::finish).await
+}
 
-    let add = {
-        let observations = Arc::clone(&observations);
-        move |page: &mut SortedPage, node: &NodeId, row: Row<'_>, state: &Cluster| {
-            if query.matches(node, row, &observations, state) {
-                page.add(node, order.and_then(|order| order.value(node, row, &observations, state)));
+/// Collects a sorted page of the nodes that match a query.
+struct SortedNodes {
+    query: NodesQuery,
+    order: Option<Order>,
+    observations: Observations,
+    page: SortedPage,
+}
+
+impl SortedNodes {
+    fn add_member(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
+        let row = Row::Member(member);
+        if self.query.matches(node, row, &self.observations, state) {
+            let value = self.order.and_then(|order| order.value(node, row, &self.observations, state));
+            self.page.add(node, value);
+        }
+    }
+
+    /// Adds the nodes that are not members, and describes the nodes of the page.
+    fn finish(mut self, state: &Cluster) -> Nodes {
+        for (node, other) in self.observations.others(state) {
+            let row = Row::Other(other);
+            if self.query.matches(&node, row, &self.observations, state) {
+                let value = self.order.and_then(|order| order.value(&node, row, &self.observations, state));
+                self.page.add(&node, value);
             }
         }
-    };
-
-    let add_other = add.clone();
-    let finish = move |mut page: SortedPage, state: &Cluster| {
-        for (node, other) in observations.others(state) {
-            add_other(&mut page, &node, Row::Other(other), state);
-        }
-        view_sorted(page, &observations, state)
-    };
-
-    app.fold_members(
-        freshness,
-        page,
-        move |page, node, member, state| add(page, node, Row::Member(member), state),
-        finish,
-    )
-    .await
+        view_sorted(self.page, &self.observations, state)
+    }
 }
 
 fn view_sorted(page: SortedPage, observations: &Observations, state: &Cluster) -> Nodes {
     let total = Some(page.total);
     let page = page.into_page();
-
     let others = observations.others(state);
-    let view = |position: &SortedPosition| {
+
+    let mut nodes = Vec::new();
+    for position in &page.items {
         let node = &position.node;
         let row = state.members.get(node).map(Row::Member).or_else(|| others.get(node).copied().map(Row::Other));
-        row.map(|row| row.view(node, observations, state))
-    };
-    Nodes { nodes: page.items.iter().filter_map(view).collect(), total, links: page_links(&page) }
+        if let Some(row) = row {
+            nodes.push(row.view(node, observations, state));
+        }
+    }
+
+    Nodes { nodes, total, links: page_links(&page) }
 }
 
 /// Creates a page in the order of the public keys, from at most `max_rows` members.
@@ -365,16 +382,14 @@ pub fn page(
     }
 
     let others = observations.others(state);
-    // Nodes beyond the last member that was read belong to a later page.
-    let is_on_page = |node: &NodeId| {
-        range.contains(node)
-            && stopped_at.is_none_or(|last| match direction {
-                Direction::Forward => *node <= last,
-                Direction::Backward => *node >= last,
-            })
-    };
-    let on_page = others.iter().filter(|(node, _)| is_on_page(node)).map(|(node, other)| (*node, Row::Other(*other)));
-    rows.extend(on_page.filter(|(node, row)| query.matches(node, *row, observations, state)));
+    for (node, other) in &others {
+        // Nodes beyond the last member that was read belong to a later page.
+        let is_on_page = range.contains(node) && stopped_at.is_none_or(|last| is_up_to(*node, last, direction));
+        let row = Row::Other(*other);
+        if is_on_page && query.matches(node, row, observations, state) {
+            rows.push((*node, row));
+        }
+    }
     rows.sort_by_key(|(node, _)| *node);
 
     let has_skipped = skipped.is_some_and(|skipped| {
@@ -387,5 +402,13 @@ pub fn page(
         links: page_links(&page),
         total: None,
         nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),
+    }
+}
+
+/// Whether a key comes no later than `last` in this direction.
+fn is_up_to(node: NodeId, last: NodeId, direction: Direction) -> bool {
+    match direction {
+        Direction::Forward => node <= last,
+        Direction::Backward => node >= last,
     }
 }

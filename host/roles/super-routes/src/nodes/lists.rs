@@ -8,8 +8,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::format::{exact_duration, pluralize};
+use kernel::members::Member;
 use kernel::members::list::apply::SyncSummary;
-use kernel::members::list::rows::{InputRow, prepare};
+use kernel::members::list::rows::{InputRow, ListRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
 use kernel::{Feature, NodeId, Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
@@ -119,7 +120,8 @@ impl SyncRequest {
             return Err(Problem::new(Code::ListShrinks, detail));
         }
 
-        Ok((answer, if body.dry_run { Vec::new() } else { state.sync_operations(&plan) }))
+        let operations = if body.dry_run { Vec::new() } else { state.sync_operations(&plan) };
+        Ok((answer, operations))
     }
 
     /// The state stores only the numbers of the first answer, so the skipped rows come from a new plan.
@@ -130,56 +132,86 @@ impl SyncRequest {
 }
 
 fn warnings(state: &Cluster, plan: &SyncPlan) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let interval_ms = state.latest_settings().interval_ms;
-    let supers = state.meta.seats.len();
-    let is_coming = |(effect, ..): &&(RowEffect, _, _)| *effect != RowEffect::Dropped;
-    if plan.changes.iter().any(|change| is_coming(&change)) && interval_ms < POLITE_INTERVAL_MS {
-        warnings.push(format!(
-            "These are other people's servers, and each gets {} every {}. For longer rounds: `pingward cluster set \
-             round.interval_ms 5m`.",
-            pluralize(&supers, "request", "requests"),
-            exact_duration(interval_ms.into()),
-        ));
-    }
-
-    // A check that is scheduled for any later round counts too.
-    match state.check_plan(kernel::RoundId(u64::MAX)) {
-        None if plan.members_after > 0 => warnings.push(
-            "No check is active, so these nodes will be neither up nor in the pool. Stage and activate a check, and run \
-             `pingward cluster set checks.mode observe`."
-                .into(),
-        ),
-        None => {}
-        Some(check) => {
-            let rows = plan.changes.iter().filter(is_coming);
-            let others = rows.filter(|(.., row)| !row.endpoint.fits(check.transport)).count();
-            if others > 0 {
-                let urls = pluralize(&others, "URL has", "URLs have");
-                warnings.push(format!("The check speaks {}, and {urls} another scheme. These will probably fail.", check.transport));
-            }
+    let mut new_rows = Vec::new();
+    for (effect, _, row) in &plan.changes {
+        if *effect != RowEffect::Dropped {
+            new_rows.push(row);
         }
     }
 
-    let drained = plan.changes.iter().filter(is_coming).filter(|(.., row)| row.labels.has_zero_weight()).count();
-    if drained > 0 {
-        let rows = pluralize(&drained, "row has", "rows have");
-        warnings.push(format!("{rows} the weight 0. Such a node is checked, but gets no traffic."));
-    }
+    let mut warnings = Vec::new();
+    warnings.extend(warn_about_interval(state, &new_rows));
+    warnings.extend(warn_about_check(state, plan, &new_rows));
+    warnings.extend(warn_about_zero_weights(&new_rows));
 
-    let labels: Vec<_> = plan.changes.iter().filter(is_coming).map(|(.., row)| &row.labels).collect();
+    let labels: Vec<_> = new_rows.iter().map(|row| &row.labels).collect();
     warnings.extend(state.unreadable_numbers_in(&labels).iter().map(|note| format!("{note}.")));
     warnings.extend(state.values_lost_by_sync(plan).map(|lost| format!("{lost}.")));
 
-    let is_claimed = |node: &NodeId| state.members.get(node).is_some_and(kernel::members::Member::is_claimed);
-    let claimed =
-        plan.changes.iter().filter(|(effect, node, _)| *effect == RowEffect::Dropped && is_claimed(node)).count();
-    if claimed > 0 {
-        let nodes = pluralize(&claimed, "dropped node has", "dropped nodes have");
-        warnings.push(format!("{nodes} an owner, and will earn nothing more. The points that are earned stay."));
+    warnings.extend(warn_about_dropped_owners(state, plan));
+    warnings
+}
+
+fn warn_about_interval(state: &Cluster, new_rows: &[&ListRow]) -> Option<String> {
+    let interval_ms = state.latest_settings().interval_ms;
+    if new_rows.is_empty() || interval_ms >= POLITE_INTERVAL_MS {
+        return None;
     }
 
-    warnings
+    let supers = state.meta.seats.len();
+    Some(format!(
+        "These are other people's servers, and each gets {} every {}. For longer rounds: `pingward cluster set \
+         round.interval_ms 5m`.",
+        pluralize(&supers, "request", "requests"),
+        exact_duration(interval_ms.into()),
+    ))
+}
+
+fn warn_about_check(state: &Cluster, plan: &SyncPlan, new_rows: &[&ListRow]) -> Option<String> {
+    // A check that is scheduled for any later round counts too.
+    let Some(check) = state.check_plan(kernel::RoundId(u64::MAX)) else {
+        if plan.members_after == 0 {
+            return None;
+        }
+        return Some(
+            "No check is active, so these nodes will be neither up nor in the pool. Stage and activate a check, and run \
+             `pingward cluster set checks.mode observe`."
+                .into(),
+        );
+    };
+
+    let mismatches = new_rows.iter().filter(|row| !row.endpoint.fits(check.transport)).count();
+    if mismatches == 0 {
+        return None;
+    }
+
+    let urls = pluralize(&mismatches, "URL has", "URLs have");
+    Some(format!("The check speaks {}, and {urls} another scheme. These will probably fail.", check.transport))
+}
+
+fn warn_about_zero_weights(new_rows: &[&ListRow]) -> Option<String> {
+    let drained = new_rows.iter().filter(|row| row.labels.has_zero_weight()).count();
+    if drained == 0 {
+        return None;
+    }
+
+    let rows = pluralize(&drained, "row has", "rows have");
+    Some(format!("{rows} the weight 0. Such a node is checked, but gets no traffic."))
+}
+
+fn warn_about_dropped_owners(state: &Cluster, plan: &SyncPlan) -> Option<String> {
+    let mut claimed: usize = 0;
+    for (effect, node, _) in &plan.changes {
+        if *effect == RowEffect::Dropped && state.members.get(node).is_some_and(Member::is_claimed) {
+            claimed += 1;
+        }
+    }
+    if claimed == 0 {
+        return None;
+    }
+
+    let nodes = pluralize(&claimed, "dropped node has", "dropped nodes have");
+    Some(format!("{nodes} an owner, and will earn nothing more. The points that are earned stay."))
 }
 
 /// Gives a listed member its first owner. From then on it earns, and only the owner's key can pass it on.

@@ -6,7 +6,6 @@ use api::view::{Changed, MaintenanceAdded};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::members::owner::maintenance::Window;
 use kernel::operator::maintenance::{WindowChoice, WindowEnd, WindowRequest};
 use kernel::{Feature, NodeId, Operation, Rejection, Reply};
 use rest::input::COMPENSATION_BYTES;
@@ -53,21 +52,27 @@ pub async fn add(
     let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
     let request = WindowRequest { nodes, start_ms: body.start_ms, end };
 
-    let (changed, Window { start_ms, end_ms }) = if body.dry_run {
+    let added = if body.dry_run {
         app.require(Feature::OperatorMaintenance).await?;
         let now_ms = app.part.group.now_ms();
-        let preview = move |state: &Cluster| -> Result<(u64, Window), Rejection> {
-            state.check_reason(&body.reason)?;
-            let (window, changed) = state.plan_maintenance(&request, &body.reason, now_ms)?;
-            Ok((changed.len() as u64, window))
-        };
-        app.read(Freshness::LOCAL, preview).await?.body?
+        app.read(Freshness::LOCAL, move |state| preview_add(state, &request, &body.reason, now_ms)).await?.body?
     } else {
         let reply = propose_operation(&app, by, body.reason, Operation::AddMaintenance(request)).await?;
         let Reply::Maintenance { count, window } = reply else { return Err(unexpected_reply(&reply)) };
-        (count, window)
+        MaintenanceAdded { changed: count, start_ms: window.start_ms, end_ms: window.end_ms }
     };
-    Ok(ChangeResponse(StatusCode::OK, MaintenanceAdded { changed, start_ms, end_ms }))
+    Ok(ChangeResponse(StatusCode::OK, added))
+}
+
+fn preview_add(
+    state: &Cluster,
+    request: &WindowRequest,
+    reason: &str,
+    now_ms: u64,
+) -> Result<MaintenanceAdded, Rejection> {
+    state.check_reason(reason)?;
+    let (window, changed) = state.plan_maintenance(request, reason, now_ms)?;
+    Ok(MaintenanceAdded { changed: changed.len() as u64, start_ms: window.start_ms, end_ms: window.end_ms })
 }
 
 /// Ends operators' maintenance windows early, or cancels planned ones.
@@ -92,10 +97,18 @@ pub async fn lift(
 
     app.require(Feature::OperatorMaintenance).await?;
     let now_ms = app.part.group.now_ms();
-    let preview = move |state: &Cluster| -> Result<u64, Rejection> {
-        state.check_reason(&body.reason)?;
-        Ok(state.plan_maintenance_end(&nodes, choice, now_ms)?.len() as u64)
-    };
-    let count = app.read(Freshness::LOCAL, preview).await?.body?;
-    Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))
+    let preview = app.read(Freshness::LOCAL, move |state| preview_lift(state, &nodes, choice, &body.reason, now_ms));
+    Ok(ChangeResponse(StatusCode::OK, preview.await?.body?))
+}
+
+fn preview_lift(
+    state: &Cluster,
+    nodes: &[NodeId],
+    choice: WindowChoice,
+    reason: &str,
+    now_ms: u64,
+) -> Result<Changed, Rejection> {
+    state.check_reason(reason)?;
+    let changed = state.plan_maintenance_end(nodes, choice, now_ms)?;
+    Ok(Changed::new(changed.len() as u64))
 }

@@ -76,34 +76,43 @@ impl Observations {
 
     /// All known nodes that are not followers.
     pub fn others<'a>(&'a self, state: &'a Cluster) -> BTreeMap<NodeId, OtherNode<'a>> {
-        let other = |node: &NodeId, role, name, address| {
-            (*node, OtherNode { role, name, address, info: self.announced.get(node) })
-        };
+        // A node announces its role itself, so it comes first, and what the cluster knows replaces it.
+        let mut others = BTreeMap::new();
+        for (node, info) in &self.announced {
+            if info.role == Role::Bootstrap.name() {
+                others.insert(*node, self.describe_other(node, Role::Bootstrap, info.name.as_str(), ""));
+            }
+        }
 
-        let bootstrap = self.announced.iter().filter(|(_, info)| info.role == Role::Bootstrap.name());
-        let bootstrap = bootstrap.map(|(node, info)| other(node, Role::Bootstrap, info.name.as_str(), ""));
-        let validators = state.validators.set.iter();
-        let validators = validators.map(|row| other(&row.node, Role::Validator, row.name.as_str(), &row.address));
-        let supers = self.supers.iter().map(|row| other(&row.key, Role::Super, row.name.as_str(), &row.address));
-        let seats = state.meta.seats.iter().map(|row| &row.holder);
-        let seats = seats.map(|row| other(&row.node, Role::Super, row.name.as_str(), &row.address));
+        for row in state.validators.set.iter() {
+            others.insert(row.node, self.describe_other(&row.node, Role::Validator, row.name.as_str(), &row.address));
+        }
 
-        // A node announces its role itself, so what the cluster knows replaces it.
-        let mut others: BTreeMap<_, _> = bootstrap.chain(validators).chain(supers).chain(seats).collect();
+        for row in &self.supers {
+            others.insert(row.key, self.describe_other(&row.key, Role::Super, row.name.as_str(), &row.address));
+        }
+        for row in state.meta.seats.iter().map(|seat| &seat.holder) {
+            others.insert(row.node, self.describe_other(&row.node, Role::Super, row.name.as_str(), &row.address));
+        }
+
         others.retain(|node, _| !state.members.contains_key(node));
         others
+    }
+
+    fn describe_other<'a>(&'a self, node: &NodeId, role: Role, name: &'a str, address: &'a str) -> OtherNode<'a> {
+        OtherNode { role, name, address, info: self.announced.get(node) }
     }
 
     /// What this super observes of one node.
     pub fn of_node(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
         let stream = self.streams.get(node);
         let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
-        let others = others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0));
+        let other_seats = others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0));
         let is_bootstrap = self.announced.get(node).is_some_and(|info| info.role == Role::Bootstrap.name());
 
         NodeObservation {
             connected: stream.is_some() || *node == self.own_key || self.reachable.contains(node) || is_bootstrap,
-            other_seats: others,
+            other_seats,
             last_pong_ms: stream.as_ref().and_then(|stream| stream.last_pong_ms),
             rtt_us: stream.as_ref().and_then(|stream| stream.rtt_us),
             now_ms: self.now_ms,

@@ -59,7 +59,7 @@ impl Order {
                 .map(|past| SortValue::Number(past.failures_in_week().into())),
             NodeField::Points => member.map(points_of).and_then(SortValue::of_points),
             NodeField::Forecast(horizon) => with_figures
-                .and_then(|member| state.forecast(member).ok()?.get(horizon).copied())
+                .and_then(|member| state.forecast(member).ok()?.by_horizon().get(horizon).copied())
                 .map(|chance| SortValue::Number(chance.into())),
         }
     }

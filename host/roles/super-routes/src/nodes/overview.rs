@@ -107,8 +107,23 @@ pub async fn page_nodes(
 ) -> Result<ReadResponse<PageNodes>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let observations = Observations::read(&app, caller)?;
-    let finish = move |tally: Tally, state: &Cluster| tally.into_view(&observations, state);
-    app.fold_members(freshness, Tally::default(), Tally::add, finish).await
+    app.fold_members(freshness, Tally::default(), Tally::add, move |tally, state| tally.into_view(&observations, state))
+        .await
+}
+
+/// Sorts members by name.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ByName {
+    name: String,
+    node: NodeId,
+}
+
+/// Sorts members by the time when they last served, the latest first, and then by name.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ByLastServed {
+    last_served_ms: Reverse<Option<u64>>,
+    name: String,
+    node: NodeId,
 }
 
 /// The members that were counted so far.
@@ -116,11 +131,11 @@ pub async fn page_nodes(
 pub(super) struct Tally {
     total: usize,
     /// All members by name; empty once there are too many for the page.
-    all: BTreeSet<(String, NodeId)>,
-    /// The first members that are not up, by the time when they last served and by name.
-    not_up: BTreeSet<(Reverse<Option<u64>>, String, NodeId)>,
+    all: BTreeSet<ByName>,
+    /// The first members that are not up.
+    not_up: BTreeSet<ByLastServed>,
     not_up_total: u64,
-    idle: BTreeSet<(String, NodeId)>,
+    idle: BTreeSet<ByName>,
     idle_total: u64,
     groups: GroupTallies,
 }
@@ -128,11 +143,13 @@ pub(super) struct Tally {
 impl Tally {
     /// The members that the page names, each once.
     pub(super) fn named_nodes(&self) -> BTreeSet<NodeId> {
-        self.troubled_nodes().chain(self.all.iter().map(|(_, node)| *node)).collect()
+        self.troubled_nodes().chain(self.all.iter().map(|entry| entry.node)).collect()
     }
 
     fn troubled_nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.not_up.iter().map(|(_, _, node)| *node).chain(self.idle.iter().map(|(_, node)| *node))
+        let not_up = self.not_up.iter().map(|entry| entry.node);
+        let idle = self.idle.iter().map(|entry| entry.node);
+        not_up.chain(idle)
     }
 
     fn describe_others(&self, observations: &Observations, state: &Cluster) -> Option<Vec<UntroubledNode>> {
@@ -141,18 +158,8 @@ impl Tally {
         }
 
         let troubled: BTreeSet<NodeId> = self.troubled_nodes().collect();
-        let describe = |node: &NodeId| {
-            let member = state.members.get(node)?;
-            let checks = observations.with_service(node, state).checks;
-            Some(UntroubledNode {
-                node: node.to_string(),
-                name: non_empty(&member.profile.name),
-                state: StateView::of(node, member, checks.as_ref(), state),
-            })
-        };
-
-        let others = self.all.iter().filter(|(_, node)| !troubled.contains(node));
-        Some(others.filter_map(|(_, node)| describe(node)).collect())
+        let others = self.all.iter().filter(|entry| !troubled.contains(&entry.node));
+        Some(others.filter_map(|entry| describe_untroubled(&entry.node, observations, state)).collect())
     }
 
     pub(super) fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
@@ -162,14 +169,18 @@ impl Tally {
 
         self.total += 1;
         if self.total <= MAX_NODES {
-            self.all.insert((member.profile.name.clone(), *node));
+            self.all.insert(ByName { name: member.profile.name.clone(), node: *node });
         } else {
             self.all.clear();
         }
 
         if StateFilter::NotUp.selects(node, member, state) {
             self.not_up_total += 1;
-            self.not_up.insert((Reverse(state.last_served_ms(member)), member.profile.name.clone(), *node));
+            self.not_up.insert(ByLastServed {
+                last_served_ms: Reverse(state.last_served_ms(member)),
+                name: member.profile.name.clone(),
+                node: *node,
+            });
             if self.not_up.len() > MAX_NODES {
                 self.not_up.pop_last();
             }
@@ -177,7 +188,7 @@ impl Tally {
 
         if StateFilter::Idle.selects(node, member, state) {
             self.idle_total += 1;
-            self.idle.insert((member.profile.name.clone(), *node));
+            self.idle.insert(ByName { name: member.profile.name.clone(), node: *node });
             if self.idle.len() > MAX_NODES {
                 self.idle.pop_last();
             }
@@ -187,35 +198,8 @@ impl Tally {
     }
 
     fn into_view(self, observations: &Observations, state: &Cluster) -> PageNodes {
-        let describe = |node: &NodeId| {
-            let member = state.members.get(node)?;
-            let checks = observations.with_service(node, state).checks;
-            Some(NodeNotUp {
-                node: node.to_string(),
-                name: non_empty(&member.profile.name),
-                state: StateView::of(node, member, checks.as_ref(), state),
-                condition: state.facts_of(member).condition.name().into(),
-                banned: member.is_banned(state.meta.settled),
-                cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
-                last_served_ms: state.last_served_ms(member),
-                group: GroupTallies::label(state).and_then(|key| member.label(key)).map(str::to_owned),
-            })
-        };
-
-        let describe_idle = |node: &NodeId| {
-            let member = state.members.get(node)?;
-            let checks = observations.with_service(node, state).checks;
-            let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
-            let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.meta.settled);
-            Some(IdleNode {
-                node: node.to_string(),
-                name: non_empty(&member.profile.name),
-                state: StateView::of(node, member, checks.as_ref(), state),
-                until_ms: until.map(|round| state.round_end_ms(round)),
-            })
-        };
-
         let others = self.describe_others(observations, state);
+
         let mut groups: Vec<NodeGroup> = self.groups.groups.values().map(|group| group.view(state)).collect();
         let mut troubled_groups = troubled_groups(&groups);
         let troubled_groups_total = troubled_groups.len() as u64;
@@ -226,9 +210,9 @@ impl Tally {
         groups.truncate(MAX_GROUPS);
 
         PageNodes {
-            not_up: self.not_up.iter().filter_map(|(_, _, node)| describe(node)).collect(),
+            not_up: self.not_up.iter().filter_map(|entry| describe_not_up(&entry.node, observations, state)).collect(),
             not_up_total: self.not_up_total,
-            idle: self.idle.iter().filter_map(|(_, node)| describe_idle(node)).collect(),
+            idle: self.idle.iter().filter_map(|entry| describe_idle(&entry.node, observations, state)).collect(),
             idle_total: self.idle_total,
             others,
             group_by: GroupTallies::label(state).map(str::to_owned),
@@ -240,15 +224,58 @@ impl Tally {
     }
 }
 
+fn describe_not_up(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<NodeNotUp> {
+    let member = state.members.get(node)?;
+    let checks = observations.with_service(node, state).checks;
+
+    Some(NodeNotUp {
+        node: node.to_string(),
+        name: non_empty(&member.profile.name),
+        state: StateView::of(node, member, checks.as_ref(), state),
+        condition: state.facts_of(member).condition.name().into(),
+        banned: member.is_banned(state.meta.settled),
+        cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
+        last_served_ms: state.last_served_ms(member),
+        group: GroupTallies::label(state).and_then(|key| member.label(key)).map(str::to_owned),
+    })
+}
+
+fn describe_idle(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<IdleNode> {
+    let member = state.members.get(node)?;
+    let checks = observations.with_service(node, state).checks;
+
+    let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
+    let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.meta.settled);
+
+    Some(IdleNode {
+        node: node.to_string(),
+        name: non_empty(&member.profile.name),
+        state: StateView::of(node, member, checks.as_ref(), state),
+        until_ms: until.map(|round| state.round_end_ms(round)),
+    })
+}
+
+fn describe_untroubled(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<UntroubledNode> {
+    let member = state.members.get(node)?;
+    let checks = observations.with_service(node, state).checks;
+
+    Some(UntroubledNode {
+        node: node.to_string(),
+        name: non_empty(&member.profile.name),
+        state: StateView::of(node, member, checks.as_ref(), state),
+    })
+}
+
 /// The groups that explain the troubles of the network, the worst first.
 fn troubled_groups(groups: &[NodeGroup]) -> Vec<NodeGroup> {
-    let is_troubled = |group: &&NodeGroup| {
-        let is_unhealthy = matches!(group.health, HealthState::Degraded | HealthState::Down);
-        // A repaired group is healthy unless checks are enforced, although its nodes are still banned.
-        let is_mostly_idle = 2 * group.idle > group.conditions.up;
-        group.value.is_some() && group.troubled() > 1 && (is_unhealthy || is_mostly_idle)
-    };
-    let mut troubled: Vec<NodeGroup> = groups.iter().filter(is_troubled).cloned().collect();
+    let mut troubled: Vec<NodeGroup> = groups.iter().filter(|group| is_troubled(group)).cloned().collect();
     troubled.sort_by_key(|group| Reverse(group.troubled()));
     troubled
+}
+
+fn is_troubled(group: &NodeGroup) -> bool {
+    let is_unhealthy = matches!(group.health, HealthState::Degraded | HealthState::Down);
+    // A repaired group is healthy unless checks are enforced, although its nodes are still banned.
+    let is_mostly_idle = 2 * group.idle > group.conditions.up;
+    group.value.is_some() && group.troubled() > 1 && (is_unhealthy || is_mostly_idle)
 }

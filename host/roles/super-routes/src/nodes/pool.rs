@@ -37,33 +37,41 @@ const FILTERED_BYTES: usize = 32 << 20;
 
 /// The pool of the latest state that anybody asked about. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct PoolCache(Arc<RwLock<(LogIndex, Arc<PoolSnapshot>)>>);
+pub struct PoolCache(Arc<RwLock<CachedPool>>);
+
+#[derive(Debug, Default)]
+struct CachedPool {
+    /// The last log index that was applied when the pool was read.
+    applied: LogIndex,
+    snapshot: Arc<PoolSnapshot>,
+}
 
 impl PoolCache {
     /// Reads the pool, at most once for each log index.
     pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
         let cached = self.0.upgradable_read();
-        if cached.0 == state.meta.applied {
-            return Arc::clone(&cached.1);
+        if cached.applied == state.meta.applied {
+            return Arc::clone(&cached.snapshot);
         }
 
         let members = Members::of(state);
         let old = OldPoolView::of(state);
         // Most commands do not change the pool, and then its responses stay valid.
-        let snapshot = if members == cached.1.members && old == cached.1.old {
-            Arc::clone(&cached.1)
+        let snapshot = if members == cached.snapshot.members && old == cached.snapshot.old {
+            Arc::clone(&cached.snapshot)
         } else {
             Arc::new(PoolSnapshot { members, old, responses: Mutex::default() })
         };
 
-        *RwLockUpgradableReadGuard::upgrade(cached) = (state.meta.applied, Arc::clone(&snapshot));
+        *RwLockUpgradableReadGuard::upgrade(cached) =
+            CachedPool { applied: state.meta.applied, snapshot: Arc::clone(&snapshot) };
         snapshot
     }
 
     /// Like [`PoolCache::of`]; `None` if that would have to read the pool.
     fn stored(&self, state: &Cluster) -> Option<Arc<PoolSnapshot>> {
         let cached = self.0.try_read()?;
-        (cached.0 == state.meta.applied).then(|| Arc::clone(&cached.1))
+        (cached.applied == state.meta.applied).then(|| Arc::clone(&cached.snapshot))
     }
 }
 
@@ -135,6 +143,7 @@ impl PoolSnapshot {
     fn store(&self, selection: Selection, response: &Arc<Response>) {
         let mut responses = self.responses.lock();
         responses.retain(|_, stored| stored.head == response.head);
+
         let filtered = responses.iter().filter(|(selection, _)| selection.is_filtered());
         let bytes: usize = filtered.map(|(_, stored)| stored.body.bytes.len()).sum();
         if !selection.is_filtered() || (responses.len() < FILTERED_RESPONSES && bytes < FILTERED_BYTES) {
@@ -193,7 +202,7 @@ pub struct TargetGroup {
 
 impl From<&PoolEntryView> for TargetGroup {
     fn from(entry: &PoolEntryView) -> Self {
-        let labels = [
+        let fields = [
             ("node", Some(entry.node.clone())),
             ("name", entry.name.clone()),
             ("class", Some(entry.class.to_string())),
@@ -203,9 +212,17 @@ impl From<&PoolEntryView> for TargetGroup {
             ("server_name", entry.server_name.clone()),
         ];
 
-        let labels = labels.into_iter().filter_map(|(name, value)| Some((format!("__meta_pingward_{name}"), value?)));
-        let own = entry.labels.iter().map(|(key, value)| (format!("__meta_pingward_label_{key}"), value.clone()));
-        Self { targets: vec![entry.address.clone()], labels: labels.chain(own).collect() }
+        let mut labels = BTreeMap::new();
+        for (name, value) in fields {
+            if let Some(value) = value {
+                labels.insert(format!("__meta_pingward_{name}"), value);
+            }
+        }
+        for (key, value) in &entry.labels {
+            labels.insert(format!("__meta_pingward_label_{key}"), value.clone());
+        }
+
+        Self { targets: vec![entry.address.clone()], labels }
     }
 }
 
@@ -249,21 +266,34 @@ pub async fn pool(
         None => {
             let part = Arc::clone(&app.part);
             let pool = app.caches.pool.clone();
-            let work = move || {
-                let (applied, snapshot, head) = part.group.read(|state| {
-                    let snapshot = pool.of(state);
-                    let head = without_entries(state, &snapshot, has_leader, now_ms);
-                    (state.meta.applied, snapshot, head)
-                });
-                let stored = snapshot.stored_response(&selection, &head);
-                (applied, stored.unwrap_or_else(|| snapshot.render_response(selection, head)))
-            };
-            app.capacity.lists.run(app.capacity_timeout(), work).await?
+            app.capacity
+                .lists
+                .run(app.capacity_timeout(), move || read_response(&part, &pool, selection, has_leader, now_ms))
+                .await?
         }
     };
 
     let read = ReadResponse { freshness, applied, body: (response.tag.clone(), response.body.clone()) };
     Ok(([(POOL_HEADER, response.head.state.name())], Tagged::cacheable(read, &known)))
+}
+
+/// Reads the pool, and renders the response unless it is stored. Blocks the thread.
+fn read_response(
+    part: &SuperPart,
+    pool: &PoolCache,
+    selection: Selection,
+    has_leader: bool,
+    now_ms: u64,
+) -> (LogIndex, Arc<Response>) {
+    let (applied, snapshot, head) = part.group.read(|state| {
+        let snapshot = pool.of(state);
+        let head = without_entries(state, &snapshot, has_leader, now_ms);
+        (state.meta.applied, snapshot, head)
+    });
+
+    let stored = snapshot.stored_response(&selection, &head);
+    let response = stored.unwrap_or_else(|| snapshot.render_response(selection, head));
+    (applied, response)
 }
 
 /// Whether this super has a leader, and the cluster's time in ms since 1970.
@@ -334,13 +364,18 @@ fn render(format: PoolFormat, view: PoolView) -> Rendered {
 /// The mirror list. A super never resolves a name that a follower declares, so it cannot send visitors there.
 fn urls(pool: &PoolView) -> String {
     let servers: Vec<_> = pool.entries.iter().filter_map(|entry| Server::parse(entry, check_transport(pool))).collect();
-    let (unchecked, checked): (Vec<_>, Vec<_>) = servers.iter().partition(|server| server.has_unchecked_name());
+    let (unchecked, checked): (Vec<&Server>, Vec<&Server>) =
+        servers.iter().partition(|server| server.has_unchecked_name());
+
     // The order depends only on the replicated state, so that all supers serve the same list with the same tag.
     let order = Order::new("", pool.settled_ms.unwrap_or_default());
-    let lines = mirror_list(checked, URL, &order).into_iter().map(|(_, line)| line);
-    let remark =
-        |server: &Server| format!("# {} is left out: its server name is not its approved host\n", server.title);
-    lines.chain(unchecked.into_iter().map(remark)).collect()
+    let mut text: String = mirror_list(checked, URL, &order).into_iter().map(|(_, line)| line).collect();
+
+    for server in unchecked {
+        let remark = format!("# {} is left out: its server name is not its approved host\n", server.title);
+        text.push_str(&remark);
+    }
+    text
 }
 
 #[cfg(test)]

@@ -85,40 +85,66 @@ fn page(
     limit: usize,
     shows_addresses: bool,
 ) -> Queue {
-    let queued = |node: &NodeId| state.members.get(node).is_some_and(|member| member.hot.queue_state.is_queued());
-    let in_order: BTreeSet<&NodeId> = order.iter().collect();
-    let joined_since = state.queue.iter().filter(|node| !in_order.contains(node));
-    let queue: Vec<&NodeId> = order.iter().chain(joined_since).filter(|node| queued(node)).collect();
+    let queue = OrderedQueue::new(state, order);
+    let total = queue.nodes.len();
 
-    // The client continues at a member of the order, or at a member that joined since. The latter are sorted by key.
-    // Either may have left the queue.
-    let rank = |node: &NodeId| match order.iter().position(|other| other == node) {
-        Some(at) => order.iter().take(at).filter(|node| queued(node)).count(),
-        None => queue.iter().filter(|other| in_order.contains(**other) || **other < node).count(),
-    };
     let (range, has_others) = match seek {
-        None => (0..queue.len(), false),
+        None => (0..total, false),
         Some(Seek::After(QueueCursor { node, .. })) => {
-            let start = rank(&node) + usize::from(queued(&node));
-            (start..queue.len(), start > 0)
+            let start = queue.count_before(&node) + usize::from(is_queued(state, &node));
+            (start..total, start > 0)
         }
-        Some(Seek::Before(QueueCursor { node, .. })) => (0..rank(&node), rank(&node) < queue.len()),
+        Some(Seek::Before(QueueCursor { node, .. })) => {
+            let end = queue.count_before(&node);
+            (0..end, end < total)
+        }
     };
 
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
-    let nodes = direction.take(range.filter_map(|at| Some((at, **queue.get(at)?))), limit + 1);
+    let nodes = direction.take(range.filter_map(|at| Some((at, **queue.nodes.get(at)?))), limit + 1);
     let page = Page::new(nodes, limit, direction, has_others, |(_, node)| QueueCursor { round, node: *node });
 
-    let entry = |(at, node): &(usize, NodeId)| {
+    let mut entries = Vec::new();
+    for (at, node) in &page.items {
+        let Some(member) = state.members.get(node) else { continue };
         let position = u64::try_from(at + 1).unwrap_or(u64::MAX);
-        state.members.get(node).map(|member| QueueEntry::of(position, node, member, shows_addresses))
-    };
-    let excluded = if state.queue.is_empty() { outdated_members(state) } else { None };
+        entries.push(QueueEntry::of(position, node, member, shows_addresses));
+    }
+
     Queue {
         round: state.meta.settled.0,
-        queue: page.items.iter().filter_map(entry).collect(),
-        outdated: excluded,
-        total: Some(queue.len() as u64),
+        queue: entries,
+        outdated: if state.queue.is_empty() { outdated_members(state) } else { None },
+        total: Some(total as u64),
         links: page_links(&page),
     }
+}
+
+/// The current queue in the order of one round. Members that joined since then come last, sorted by key.
+struct OrderedQueue<'a> {
+    state: &'a Cluster,
+    order: &'a [NodeId],
+    in_order: BTreeSet<&'a NodeId>,
+    nodes: Vec<&'a NodeId>,
+}
+
+impl<'a> OrderedQueue<'a> {
+    fn new(state: &'a Cluster, order: &'a [NodeId]) -> Self {
+        let in_order: BTreeSet<&NodeId> = order.iter().collect();
+        let joined_since = state.queue.iter().filter(|node| !in_order.contains(node));
+        let nodes = order.iter().chain(joined_since).filter(|node| is_queued(state, node)).collect();
+        Self { state, order, in_order, nodes }
+    }
+
+    /// The number of queued members before this node, which may have left the queue.
+    fn count_before(&self, node: &NodeId) -> usize {
+        match self.order.iter().position(|other| other == node) {
+            Some(at) => self.order.iter().take(at).filter(|other| is_queued(self.state, other)).count(),
+            None => self.nodes.iter().filter(|other| self.in_order.contains(**other) || **other < node).count(),
+        }
+    }
+}
+
+fn is_queued(state: &Cluster, node: &NodeId) -> bool {
+    state.members.get(node).is_some_and(|member| member.hot.queue_state.is_queued())
 }

@@ -44,16 +44,34 @@ pub async fn remove_absent(
     PreviewBody(body): PreviewBody<RemoveAbsentBody>,
 ) -> Result<ChangeResponse<Removed>, Problem> {
     let days = body.absent_days;
-    let count = move |state: &Cluster| {
-        let earned = state.absent_members(days).filter_map(|node| Some(state.members.get(&node)?.hot.earned.0));
-        earned.fold((0_u64, 0_i64), |(members, points), earned| (members + 1, points.saturating_add(earned)))
-    };
+    let count = move |state: &Cluster| count_absent(state, days);
 
-    let (removed, (remaining, points)) = if body.dry_run {
-        (0, app.read_limited(app.await_linearizable().await?, &app.capacity.lists, count).await?.body)
+    let (removed, remaining) = if body.dry_run {
+        let freshness = app.await_linearizable().await?;
+        (0, app.read_limited(freshness, &app.capacity.lists, count).await?.body)
     } else {
         let operation = Operation::RemoveAbsentMembers { days };
-        (apply_change(&app, by, body.reason, operation).await?.1.changed, app.read_changed(count).await?)
+        let ChangeResponse(_, done) = apply_change(&app, by, body.reason, operation).await?;
+        (done.changed, app.read_changed(count).await?)
     };
-    Ok(ChangeResponse(StatusCode::OK, Removed { removed, remaining, remaining_points: Some(points) }))
+
+    let answer = Removed { removed, remaining: remaining.members, remaining_points: Some(remaining.points) };
+    Ok(ChangeResponse(StatusCode::OK, answer))
+}
+
+/// The members that a removal would select, and their unclaimed points.
+#[derive(Default)]
+struct AbsentMembers {
+    members: u64,
+    points: i64,
+}
+
+fn count_absent(state: &Cluster, days: u64) -> AbsentMembers {
+    let mut absent = AbsentMembers::default();
+    for node in state.absent_members(days) {
+        let Some(member) = state.members.get(&node) else { continue };
+        absent.members += 1;
+        absent.points = absent.points.saturating_add(member.hot.earned.0);
+    }
+    absent
 }

@@ -85,12 +85,18 @@ async fn read(app: &App, freshness: Freshness) -> Result<ReadResponse<PageRounds
 }
 
 fn shown_members(tally: Tally, state: &Cluster) -> Vec<ShownMember> {
-    let describe = |node: NodeId| {
-        let member = state.members.get(&node)?;
+    let mut shown = Vec::new();
+    for node in tally.named_nodes() {
+        let Some(member) = state.members.get(&node) else { continue };
         let profile = &member.profile;
-        Some(ShownMember { node, number: profile.number, joined: profile.joined, standing: member.imposed_standing() })
-    };
-    tally.named_nodes().into_iter().filter_map(describe).collect()
+        shown.push(ShownMember {
+            node,
+            number: profile.number,
+            joined: profile.joined,
+            standing: member.imposed_standing(),
+        });
+    }
+    shown
 }
 
 fn read_strips(store: &Store, members: &[ShownMember]) -> Result<PageRounds, StoreError> {

@@ -20,8 +20,17 @@ const MAX_NAMED: usize = 5;
 #[derive(Debug)]
 pub struct Recent {
     since_ms: u64,
-    groups: Vec<(OutageGroup, Vec<OutageRow>)>,
+    groups: Vec<GroupSummary>,
     groups_total: u64,
+}
+
+/// Outages that began together.
+#[derive(Debug)]
+struct GroupSummary {
+    /// The group without its `outages`.
+    figures: OutageGroup,
+    /// The outages that the group names.
+    named: Vec<OutageRow>,
 }
 
 impl Recent {
@@ -32,53 +41,56 @@ impl Recent {
         let page = reader.page(store, period, None, MAX_ENDED + reader.unstored_count())?;
         let since_ms = page.previous.and(page.items.first()).map_or(period.from_ms, |oldest| oldest.stored_ms);
 
-        // Older outages that last are no news. The page names their nodes among those that are not up.
-        let is_news = |row: &OutageRow| row.outage.until_ms.is_some() || period.contains(row.outage.from_ms);
-        let (planned, others): (Vec<_>, Vec<_>) =
-            page.items.into_iter().filter(is_news).partition(|row| row.outage.kind == OutageKind::Maintenance);
-        let mut groups: Vec<_> =
-            [others, planned].into_iter().flat_map(|rows| together::group(rows, |row| row.outage.round)).collect();
+        let mut groups = group_news(page.items, period);
         let groups_total = groups.len() as u64;
+        sort_by_importance(&mut groups, now_ms);
 
-        let lost_ms =
-            |rows: &[OutageRow]| rows.iter().map(|row| row.outage.duration_ms(now_ms).min(RECENT_MS)).sum::<u64>();
-        // Ten nodes that were down for long must not hide the hundred that failed for a minute.
-        groups.sort_by_cached_key(|rows| Reverse((rows.len(), lost_ms(rows))));
-        if let Some(after_largest) = groups.get_mut(MAX_GROUPS / 2..) {
-            after_largest.sort_by_cached_key(|rows| Reverse(lost_ms(rows)));
-        }
-
-        let mut groups: Vec<_> = groups.into_iter().take(MAX_GROUPS).map(summarise).collect();
-        groups.sort_by_key(|(group, _)| Reverse(group.from_ms));
-        Ok(Self { since_ms, groups, groups_total })
+        let mut summaries: Vec<_> = groups.into_iter().take(MAX_GROUPS).map(summarise).collect();
+        summaries.sort_by_key(|summary| Reverse(summary.figures.from_ms));
+        Ok(Self { since_ms, groups: summaries, groups_total })
     }
 
     pub fn into_view(self, state: &State) -> RecentOutages {
-        let named = |(group, rows): (OutageGroup, Vec<OutageRow>)| OutageGroup {
-            outages: rows.iter().map(|row| view(row, state)).collect(),
-            ..group
-        };
-        let groups = self.groups.into_iter().map(named).collect();
+        let mut groups = Vec::new();
+        for GroupSummary { figures, named } in self.groups {
+            let outages = named.iter().map(|row| view(row, state)).collect();
+            groups.push(OutageGroup { outages, ..figures });
+        }
         RecentOutages { since_ms: self.since_ms, groups, groups_total: self.groups_total }
     }
 }
 
-/// The figures of a group, and the outages that it names.
-fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
-    let outages = || rows.iter().map(|row| &row.outage);
-    let mut causes = BTreeMap::new();
-    for outage in outages() {
-        let new = || CauseCount { text: Cause::of_outage(&outage.cause).text, count: 0 };
-        causes.entry(outage.cause.likeness()).or_insert_with(new).count += 1;
-    }
+/// Groups the outages that began together. Maintenance gets groups of its own.
+fn group_news(mut rows: Vec<OutageRow>, period: Period) -> Vec<Vec<OutageRow>> {
+    // Older outages that last are no news. The page names their nodes among those that are not up.
+    rows.retain(|row| row.outage.until_ms.is_some() || period.contains(row.outage.from_ms));
 
-    let mut causes: Vec<CauseCount> = causes.into_values().collect();
-    causes.sort_by_key(|cause| Reverse(cause.count));
+    let (planned, others): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|row| row.outage.kind == OutageKind::Maintenance);
+    [others, planned].into_iter().flat_map(|rows| together::group(rows, |row| row.outage.round)).collect()
+}
+
+/// Gives half of the page to the largest groups, and the rest to those that lost the most time.
+fn sort_by_importance(groups: &mut [Vec<OutageRow>], now_ms: u64) {
+    // Ten nodes that were down for long must not hide the hundred that failed for a minute.
+    groups.sort_by_cached_key(|rows| Reverse((rows.len(), lost_ms(rows, now_ms))));
+    if let Some(after_largest) = groups.get_mut(MAX_GROUPS / 2..) {
+        after_largest.sort_by_cached_key(|rows| Reverse(lost_ms(rows, now_ms)));
+    }
+}
+
+fn lost_ms(rows: &[OutageRow], now_ms: u64) -> u64 {
+    rows.iter().map(|row| row.outage.duration_ms(now_ms).min(RECENT_MS)).sum()
+}
+
+fn summarise(mut rows: Vec<OutageRow>) -> GroupSummary {
+    let mut causes = count_causes(&rows);
     let other_causes = causes.iter().skip(MAX_CAUSES).map(|cause| cause.count).sum();
     causes.truncate(MAX_CAUSES);
 
+    let outages = || rows.iter().map(|row| &row.outage);
     let lasting = outages().filter(|outage| outage.until_ms.is_none()).count() as u64;
-    let group = OutageGroup {
+    let figures = OutageGroup {
         from_ms: outages().map(|outage| outage.from_ms).min().unwrap_or(0),
         until_ms: outages().filter_map(|outage| outage.until_ms).max().filter(|_| lasting == 0),
         nodes: rows.iter().map(|row| row.number).collect::<BTreeSet<_>>().len() as u64,
@@ -93,5 +105,19 @@ fn summarise(mut rows: Vec<OutageRow>) -> (OutageGroup, Vec<OutageRow>) {
     rows.sort_by(|a, b| (&a.name, a.number).cmp(&(&b.name, b.number)));
     rows.dedup_by_key(|row| row.number);
     rows.truncate(MAX_NAMED);
-    (group, rows)
+    GroupSummary { figures, named: rows }
+}
+
+/// Counts the outages with similar causes, the most frequent cause first.
+fn count_causes(rows: &[OutageRow]) -> Vec<CauseCount> {
+    let mut by_likeness = BTreeMap::new();
+    for row in rows {
+        let cause = &row.outage.cause;
+        let entry = by_likeness.entry(cause.likeness());
+        entry.or_insert_with(|| CauseCount { text: Cause::of_outage(cause).text, count: 0 }).count += 1;
+    }
+
+    let mut causes: Vec<CauseCount> = by_likeness.into_values().collect();
+    causes.sort_by_key(|cause| Reverse(cause.count));
+    causes
 }

@@ -12,6 +12,7 @@ use kernel::{Feature, NodeId};
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
+use store::Seek;
 
 use crate::App;
 use crate::nodes::no_member;
@@ -57,12 +58,16 @@ pub async fn of_node(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<MaintenanceView>, Problem> {
     let now_ms = app.part.group.now_ms();
-    let read = move |state: &Cluster| {
-        let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
-        let view = state.has(Feature::OwnerRequests).then(|| MaintenanceView::of(&node, member, now_ms, state));
-        view.ok_or_else(|| Problem::of(Code::Unsupported))
-    };
-    app.read(app.await_freshness(query.level()).await?, read).await?.transpose()
+    let freshness = app.await_freshness(query.level()).await?;
+    app.read(freshness, move |state| describe_maintenance(&node, now_ms, state)).await?.transpose()
+}
+
+fn describe_maintenance(node: &NodeId, now_ms: u64, state: &Cluster) -> Result<MaintenanceView, Problem> {
+    let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
+    if !state.has(Feature::OwnerRequests) {
+        return Err(Problem::of(Code::Unsupported));
+    }
+    Ok(MaintenanceView::of(node, member, now_ms, state))
 }
 
 list_query! {
@@ -85,34 +90,53 @@ pub async fn list(
     let limit = query.limit(HISTORY_PAGE)?;
     let level = query.level();
     let now_ms = app.part.group.now_ms();
-    let view = move |node: &NodeId, member: &Member, state: &Cluster| {
-        let window = MaintenanceWindow::next(member, now_ms, state)?;
-        Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
-    };
 
-    let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("start", ())])).transpose()?
-    else {
+    let Some(sort) = &query.sort else {
         let seek = query.seek::<NodeId>()?;
-        let read = move |state: &Cluster| {
-            let (windows, links) =
-                filtered_page_of_map(&state.members, seek, limit, |node, member| view(node, member, state));
-            MaintenanceList { windows, total: None, links }
-        };
-        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+        let freshness = app.await_freshness(level).await?;
+        return app
+            .read_limited(freshness, &app.capacity.lists, move |state| list_by_key(seek, limit, now_ms, state))
+            .await;
     };
 
+    let ((), is_descending) = parse_sort(sort, &[("start", ())])?;
     let page = SortedPage::new(is_descending, query.seek()?, limit);
-    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, state: &Cluster| {
-        if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
-            page.add(node, Some(SortValue::Number(window.start_ms)));
-        }
-    };
-    let finish = move |page: SortedPage, state: &Cluster| {
-        let total = Some(page.total);
-        let page = page.into_page();
-        let windows = page.items.iter().filter_map(|at| view(&at.node, state.members.get(&at.node)?, state));
-        MaintenanceList { windows: windows.collect(), total, links: page_links(&page) }
-    };
+    let freshness = app.await_freshness(level).await?;
+    app.fold_members(
+        freshness,
+        page,
+        move |page, node, member, state| add_by_start(page, node, member, now_ms, state),
+        move |page, state| list_by_start(page, now_ms, state),
+    )
+    .await
+}
 
-    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, now_ms: u64, state: &Cluster) -> MaintenanceList {
+    let (windows, links) =
+        filtered_page_of_map(&state.members, seek, limit, |node, member| next_maintenance(node, member, now_ms, state));
+    MaintenanceList { windows, total: None, links }
+}
+
+fn add_by_start(page: &mut SortedPage, node: &NodeId, member: &Member, now_ms: u64, state: &Cluster) {
+    if let Some(window) = MaintenanceWindow::next(member, now_ms, state) {
+        page.add(node, Some(SortValue::Number(window.start_ms)));
+    }
+}
+
+fn list_by_start(sorted: SortedPage, now_ms: u64, state: &Cluster) -> MaintenanceList {
+    let total = Some(sorted.total);
+    let page = sorted.into_page();
+
+    let mut windows = Vec::new();
+    for position in &page.items {
+        let Some(member) = state.members.get(&position.node) else { continue };
+        windows.extend(next_maintenance(&position.node, member, now_ms, state));
+    }
+
+    MaintenanceList { windows, total, links: page_links(&page) }
+}
+
+fn next_maintenance(node: &NodeId, member: &Member, now_ms: u64, state: &Cluster) -> Option<NextMaintenance> {
+    let window = MaintenanceWindow::next(member, now_ms, state)?;
+    Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
 }

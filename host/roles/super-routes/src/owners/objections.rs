@@ -14,6 +14,7 @@ use kernel::{NodeId, Operation};
 use rest::input::{JsonBody, QueryParams};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
+use store::Seek;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -90,38 +91,55 @@ pub async fn list(
     let open = query.open;
     let level = query.level();
 
-    let Some(((), is_descending)) = query.sort.as_deref().map(|text| parse_sort(text, &[("time", ())])).transpose()?
-    else {
+    let Some(sort) = &query.sort else {
         let seek = query.seek::<NodeId>()?;
-        let read = move |state: &Cluster| {
-            let (objections, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-                let views: Vec<_> = wanted(member, open).map(|found| ObjectionView::of(node, found, state)).collect();
-                if views.is_empty() { None } else { Some(views) }
-            });
-            Objections { objections: objections.into_iter().flatten().collect(), total: None, links }
-        };
-        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+        let freshness = app.await_freshness(level).await?;
+        return app
+            .read_limited(freshness, &app.capacity.lists, move |state| list_by_key(seek, limit, open, state))
+            .await;
     };
 
+    let ((), is_descending) = parse_sort(sort, &[("time", ())])?;
     let page = SortedPage::new(is_descending, query.seek()?, limit);
-    let time = |objection: &Objection| Some(SortValue::Number(objection.time_ms));
-    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
-        wanted(member, open).for_each(|objection| page.add(node, time(objection)));
-    };
+    let freshness = app.await_freshness(level).await?;
+    app.fold_members(
+        freshness,
+        page,
+        move |page, node, member, _| add_by_time(page, node, member, open),
+        move |page, state| list_by_time(page, open, state),
+    )
+    .await
+}
 
-    let finish = move |page: SortedPage, state: &Cluster| {
-        let total = Some(page.total);
-        let page = page.into_page();
-        let mut objections = Vec::new();
-        for SortedPosition { node, value } in &page.items {
-            let all = state.members.get(node).into_iter().flat_map(|member| wanted(member, open));
-            let here = all.filter(|objection| time(objection) == *value);
-            objections.extend(here.map(|objection| ObjectionView::of(node, objection, state)));
+fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, open: Option<bool>, state: &Cluster) -> Objections {
+    let (by_member, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
+        let views: Vec<_> = wanted(member, open).map(|objection| ObjectionView::of(node, objection, state)).collect();
+        if views.is_empty() { None } else { Some(views) }
+    });
+    Objections { objections: by_member.into_iter().flatten().collect(), total: None, links }
+}
+
+fn add_by_time(page: &mut SortedPage, node: &NodeId, member: &Member, open: Option<bool>) {
+    for objection in wanted(member, open) {
+        page.add(node, Some(SortValue::Number(objection.time_ms)));
+    }
+}
+
+fn list_by_time(sorted: SortedPage, open: Option<bool>, state: &Cluster) -> Objections {
+    let total = Some(sorted.total);
+    let page = sorted.into_page();
+
+    let mut objections = Vec::new();
+    for SortedPosition { node, value } in &page.items {
+        let Some(member) = state.members.get(node) else { continue };
+        for objection in wanted(member, open) {
+            if *value == Some(SortValue::Number(objection.time_ms)) {
+                objections.push(ObjectionView::of(node, objection, state));
+            }
         }
-        Objections { objections, total, links: page_links(&page) }
-    };
+    }
 
-    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+    Objections { objections, total, links: page_links(&page) }
 }
 
 fn wanted(member: &Member, open: Option<bool>) -> impl Iterator<Item = &Objection> {

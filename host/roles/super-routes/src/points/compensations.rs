@@ -32,22 +32,29 @@ pub enum CompensateAnswer {
 
 fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Digest>) -> CompensationDryRun {
     let CompensationPreview { total, lines: refusals, refused } = state.preview_compensation(lines, key);
-    let detail = |rejection: Rejection| Problem::from(rejection).detail;
-    let describe = |(line, refused): (&Compensation, Option<Rejection>)| DryRunLine {
+    let accepted = refused.is_none() && refusals.iter().all(Option::is_none);
+
+    CompensationDryRun {
+        accepted,
+        points: total.0,
+        refused: refused.map(describe_rejection),
+        lines: lines.iter().zip(refusals).map(|(line, refused)| describe_line(state, line, refused)).collect(),
+    }
+}
+
+fn describe_line(state: &Cluster, line: &Compensation, refused: Option<Rejection>) -> DryRunLine {
+    DryRunLine {
         node: line.node.to_string(),
         name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
         points: line.points.0,
         round: line.round.0,
         paid_before: matches!(refused, Some(Rejection::LinePaid { points, .. }) if points == line.points),
-        refused: refused.map(detail),
-    };
-
-    CompensationDryRun {
-        accepted: refused.is_none() && refusals.iter().all(Option::is_none),
-        points: total.0,
-        refused: refused.map(detail),
-        lines: lines.iter().zip(refusals).map(describe).collect(),
+        refused: refused.map(describe_rejection),
     }
+}
+
+fn describe_rejection(rejection: Rejection) -> String {
+    Problem::from(rejection).detail
 }
 
 /// Pays members from the treasury, either all lines or none.
@@ -60,33 +67,24 @@ pub async fn compensate(
 ) -> Result<ChangeResponse<CompensateAnswer>, Problem> {
     require_text("reason", &body.reason)?;
 
-    let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
-    let nodes = find_nodes(&app, Origin::Body("lines[].node"), &texts).await?;
-    let mut lines = Vec::with_capacity(body.lines.len());
-    for (line, node) in body.lines.iter().zip(nodes) {
-        lines.push(Compensation {
-            node,
-            points: Points(line.points),
-            round: RoundId(line.round),
-            reason: line.reason.clone().unwrap_or_else(|| body.reason.clone()),
-        });
-    }
-
+    let lines = parse_lines(&app, &body).await?;
     if body.key.as_ref().is_some_and(|key| key.is_empty() || key.len() > REASON_BYTES) {
         return Err(Problem::new(Code::BadJson, format!("key: 1 to {REASON_BYTES} bytes")));
     }
 
-    // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
     let key = body.key;
-    let find_key = move |state: &Cluster| {
-        (key.filter(|_| state.has(Feature::CompensationKeys)).map(|key| state.compensation_key(&lines, &key)), lines)
-    };
-    let (content_key, lines) =
-        app.read_limited(app.await_linearizable().await?, &app.capacity.lists, find_key).await?.body;
+    let freshness = app.await_linearizable().await?;
+    let keyed = app.read_limited(freshness, &app.capacity.lists, move |state| {
+        let content_key = find_content_key(state, &lines, key.as_deref());
+        (content_key, lines)
+    });
+    let (content_key, lines) = keyed.await?.body;
 
     if body.dry_run {
-        let preview = move |state: &Cluster| compensation_dry_run(state, &lines, content_key);
-        let preview = app.read_limited(Freshness::LOCAL, &app.capacity.lists, preview).await?.body;
+        let read = app.read_limited(Freshness::LOCAL, &app.capacity.lists, move |state| {
+            compensation_dry_run(state, &lines, content_key)
+        });
+        let preview = read.await?.body;
         return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
     }
 
@@ -100,4 +98,30 @@ pub async fn compensate(
     let ChangeResponse(status, done) = apply_change(&app, by, body.reason, operation).await?;
     let paid = Compensated { lines: done.changed, points: points.0 };
     Ok(ChangeResponse(status, CompensateAnswer::Paid(paid)))
+}
+
+/// Finds the node of each line. A line without a reason gets that of the request.
+async fn parse_lines(app: &App, body: &CompensateBody) -> Result<Vec<Compensation>, Problem> {
+    let texts: Vec<&str> = body.lines.iter().map(|line| line.node.as_str()).collect();
+    let nodes = find_nodes(app, Origin::Body("lines[].node"), &texts).await?;
+
+    let mut lines = Vec::with_capacity(body.lines.len());
+    for (line, node) in body.lines.iter().zip(nodes) {
+        lines.push(Compensation {
+            node,
+            points: Points(line.points),
+            round: RoundId(line.round),
+            reason: line.reason.clone().unwrap_or_else(|| body.reason.clone()),
+        });
+    }
+    Ok(lines)
+}
+
+fn find_content_key(state: &Cluster, lines: &[Compensation], key: Option<&str>) -> Option<Digest> {
+    let key = key?;
+    // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
+    if !state.has(Feature::CompensationKeys) {
+        return None;
+    }
+    Some(state.compensation_key(lines, key))
 }

@@ -100,7 +100,8 @@ pub async fn earnings(
         _ => {}
     }
 
-    let nodes = selection.find(&app, freshness, own.as_ref().filter(|_| caller.only_about(&app).is_some())).await?;
+    let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());
+    let nodes = selection.find(&app, freshness, only_own).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
     let payouts = app.read(freshness, move |state| state.payout_candidates(start, end)).await?.body;
@@ -108,8 +109,8 @@ pub async fn earnings(
 
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
-    let answer = move |store: &Store| Ok(request.answer(store)?.and_then(|earnings| render(&earnings, owner, format)));
-    let ReadResponse { applied, body, .. } = app.history(freshness, answer, |answer, _| answer).await?.transpose()?;
+    let answer = app.history(freshness, move |store| read_and_render(store, request, format), |answer, _| answer);
+    let ReadResponse { applied, body, .. } = answer.await?.transpose()?;
 
     Ok(match body {
         Answer::Json(body) => ReadResponse { freshness, applied, body }.into_response(),
@@ -118,6 +119,13 @@ pub async fn earnings(
             response
         }
     })
+}
+
+/// The inner error is the client's.
+fn read_and_render(store: &Store, request: Request, format: Format) -> Result<Result<Answer, Problem>, StoreError> {
+    let owner = request.owner;
+    let earnings = request.answer(store)?;
+    Ok(earnings.and_then(|earnings| render(&earnings, owner, format)))
 }
 
 /// The nodes that a query names.
@@ -129,20 +137,19 @@ enum Selection<'a> {
 
 impl<'a> Selection<'a> {
     fn parse(query: &'a EarningsQuery) -> Result<Self, Problem> {
-        let refuse = |detail: String| Problem::new(Code::BadQuery, detail);
         match (&query.keys, &query.owner, query.all.unwrap_or(false)) {
             (Some(keys), None, false) => {
                 let keys: Vec<_> = keys.split(',').map(str::trim).filter(|key| !key.is_empty()).collect();
                 match keys.len() {
                     1..=MAX_KEYS => Ok(Self::Keys(keys)),
-                    _ => Err(refuse(format!("keys: name 1 to {MAX_KEYS} nodes"))),
+                    _ => Err(Problem::new(Code::BadQuery, format!("keys: name 1 to {MAX_KEYS} nodes"))),
                 }
             }
-            (None, Some(owner), false) => {
-                NodeId::parse(owner).map(Self::Owner).map_err(|error| refuse(format!("owner: {error}")))
-            }
+            (None, Some(owner), false) => NodeId::parse(owner)
+                .map(Self::Owner)
+                .map_err(|error| Problem::new(Code::BadQuery, format!("owner: {error}"))),
             (None, None, true) => Ok(Self::All),
-            _ => Err(refuse("use either `keys` or `owner`, or `all=true`".into())
+            _ => Err(Problem::new(Code::BadQuery, "use either `keys` or `owner`, or `all=true`")
                 .hint("`keys=home-1,home-2` names nodes, and `owner=KEY` stands for all nodes of an owner key")),
         }
     }
@@ -155,35 +162,44 @@ impl<'a> Selection<'a> {
                     Some(own) => texts.iter().map(|text| own.find(text)).collect::<Result<_, _>>()?,
                     None => find_nodes(app, Origin::Query("keys"), texts).await?,
                 };
-                let read = move |state: &Cluster| {
-                    let keys: BTreeSet<_> = keys.iter().map(|key| state.latest_key(key)).collect();
-                    keys.iter().map(|key| Node::of(key, state.members.get(key))).collect::<Vec<_>>()
-                };
-                app.read(freshness, read).await?.body
+                app.read(freshness, move |state| current_nodes(&keys, state)).await?.body
             }
-            Self::All => {
-                let add = |nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster| {
-                    nodes.push(Node::of(key, Some(member)));
-                };
-                app.fold_members(freshness, Vec::new(), add, |nodes, _| nodes).await?.body
-            }
+            Self::All => app.fold_members(freshness, Vec::new(), add_node, |nodes, _| nodes).await?.body,
             &Self::Owner(owner) => {
-                let read = move |state: &Cluster| {
-                    state.owned_by(owner).map(|(key, member)| Node::of(key, Some(member))).collect::<Vec<_>>()
-                };
-                let owned = app.read(freshness, read).await?.body;
-                let join = move |past: Vec<PastOwner>, state: &Cluster| {
-                    let former = past.iter().map(|row| Node::former(row, state));
-                    let nodes: BTreeMap<_, _> = former.chain(owned).map(|node| (node.earner.node, node)).collect();
-                    nodes.into_values().collect::<Vec<_>>()
-                };
-                app.history(freshness, move |store| store.past_nodes(&owner), join).await?.body
+                let owned = app.read(freshness, move |state| owned_nodes(owner, state)).await?.body;
+                let all = app.history(
+                    freshness,
+                    move |store| store.past_nodes(&owner),
+                    move |past: Vec<PastOwner>, state| with_former_nodes(owned, &past, state),
+                );
+                all.await?.body
             }
         };
 
         // All lists are in the order of their keys.
         Ok(by_name(nodes, |node| node.name.as_deref()))
     }
+}
+
+/// The nodes of these keys, each once. A replaced key stands for the node's current one.
+fn current_nodes(keys: &[NodeId], state: &Cluster) -> Vec<Node> {
+    let current: BTreeSet<_> = keys.iter().map(|key| state.latest_key(key)).collect();
+    current.iter().map(|key| Node::of(key, state.members.get(key))).collect()
+}
+
+fn add_node(nodes: &mut Vec<Node>, key: &NodeId, member: &Member, _: &Cluster) {
+    nodes.push(Node::of(key, Some(member)));
+}
+
+fn owned_nodes(owner: NodeId, state: &Cluster) -> Vec<Node> {
+    state.owned_by(owner).map(|(key, member)| Node::of(key, Some(member))).collect()
+}
+
+/// Adds the nodes that the owner has lost. A node that the owner got back counts as owned.
+fn with_former_nodes(owned: Vec<Node>, past: &[PastOwner], state: &Cluster) -> Vec<Node> {
+    let former = past.iter().map(|row| Node::former(row, state));
+    let by_key: BTreeMap<_, _> = former.chain(owned).map(|node| (node.earner.node, node)).collect();
+    by_key.into_values().collect()
 }
 
 /// What the state knows about a node.
@@ -235,16 +251,21 @@ pub struct Request {
     pub own: Option<OwnNodes>,
 }
 
+/// The part of the nodes' history that counts for the requested owner; without an owner, all of it.
+struct OwnerScope {
+    /// For each remaining node, the times in which it counts.
+    times: Vec<Times>,
+    /// All keys of the nodes that count from their start.
+    keys: BTreeSet<NodeId>,
+}
+
 impl Request {
     /// Reads the sums. The inner error is the client's.
     pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
-        for Earner { node, member } in self.nodes.iter().filter(|node| node.lost_ms.is_none()).map(|node| &node.earner)
-        {
-            if member.is_none() && store.past_numbers(node)?.is_empty() {
-                let detail = format!("keys: {node} is not a follower, and history has none with this key");
-                let hint = "for the nodes of an owner key, use `--owner`";
-                return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
-            }
+        if let Some(node) = self.find_unknown_node(store)? {
+            let detail = format!("keys: {node} is not a follower, and history has none with this key");
+            let hint = "for the nodes of an owner key, use `--owner`";
+            return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
         }
 
         if !self.has_start
@@ -253,7 +274,7 @@ impl Request {
             self.calendar.skip_until(first.now_ms);
         }
 
-        let (times, keys) = self.limit_to_owner(store)?;
+        let OwnerScope { times, keys } = self.limit_to_owner(store)?;
         let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
         let nodes = earners.len();
         let periods = self.calendar.names.len();
@@ -264,12 +285,11 @@ impl Request {
             );
         }
 
-        let sums = store.earnings_within(&earners, &times, &self.calendar.edges_ms)?;
-        let payouts = sums.as_ref().map(|sums| self.payments(store, sums, &keys)).transpose()?.flatten();
-        let Some((sums, payouts)) = sums.zip(payouts) else {
-            let detail = "these periods have too many single rounds or movements for one answer";
-            let hint = "use a shorter time between `from` and `to`, or fewer nodes";
-            return Ok(Err(Problem::new(Code::BadQuery, detail).hint(hint)));
+        let Some(sums) = store.earnings_within(&earners, &times, &self.calendar.edges_ms)? else {
+            return Ok(Err(too_many_rows()));
+        };
+        let Some(payouts) = self.payments(store, &sums, &keys)? else {
+            return Ok(Err(too_many_rows()));
         };
 
         let notes = match self.owner {
@@ -277,6 +297,16 @@ impl Request {
             None => Vec::new(),
         };
         Ok(Ok(self.view(&sums, payouts, notes)))
+    }
+
+    /// The first requested key that neither the state nor history knows.
+    fn find_unknown_node(&self, store: &Store) -> Result<Option<NodeId>, StoreError> {
+        for Node { earner, lost_ms, .. } in &self.nodes {
+            if lost_ms.is_none() && earner.member.is_none() && store.past_numbers(&earner.node)?.is_empty() {
+                return Ok(Some(earner.node));
+            }
+        }
+        Ok(None)
     }
 
     /// What the payouts paid; `None` if they have too many rows.
@@ -296,9 +326,8 @@ impl Request {
         payments::read(store, &self.payouts, keys, unpaid, self.owner, self.own.as_ref())
     }
 
-    /// Drops the nodes that the owner lost before the periods. Returns the times in which each other node counts, and all
-    /// keys of the nodes that count from their start.
-    fn limit_to_owner(&mut self, store: &Store) -> Result<(Vec<Times>, BTreeSet<NodeId>), StoreError> {
+    /// Drops the nodes that the owner lost before the periods.
+    fn limit_to_owner(&mut self, store: &Store) -> Result<OwnerScope, StoreError> {
         let period = self.calendar.times();
         let mut all_times = Vec::new();
         let mut keys = BTreeSet::new();
@@ -316,7 +345,7 @@ impl Request {
             }
         }
 
-        Ok((all_times, keys))
+        Ok(OwnerScope { times: all_times, keys })
     }
 
     fn view(self, sums: &store::Earnings, payouts: Vec<Payment>, owner_notes: Vec<String>) -> Earnings {
@@ -325,15 +354,11 @@ impl Request {
         notes.extend(owner_notes);
 
         let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
-        let mut periods: Vec<_> = (names.into_iter().zip(spans).zip(&sums.caveats))
-            .map(|((period, (&from_ms, &to_ms)), found)| EarningsPeriod {
-                period,
-                from_ms,
-                to_ms,
-                status: caveats::status(found),
-                total: Amounts::default(),
-            })
-            .collect();
+        let mut periods = Vec::new();
+        for ((period, (&from_ms, &to_ms)), found) in names.into_iter().zip(spans).zip(&sums.caveats) {
+            let status = caveats::status(found);
+            periods.push(EarningsPeriod { period, from_ms, to_ms, status, total: Amounts::default() });
+        }
 
         let mut nodes = Vec::with_capacity(self.nodes.len());
         for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.into_iter().zip(&sums.income) {
@@ -358,25 +383,40 @@ impl Request {
     }
 }
 
+fn too_many_rows() -> Problem {
+    Problem::new(Code::BadQuery, "these periods have too many single rounds or movements for one answer")
+        .hint("use a shorter time between `from` and `to`, or fewer nodes")
+}
+
 /// Says where an owner's sums differ from those of the nodes. `times` has an item for each node.
 fn owner_notes(times: &[Times], period: &Range<u64>, known_since_ms: u64) -> Vec<String> {
-    let is_whole = |times: &&Times| times.iter().any(|time| time.start <= period.start && period.end <= time.end);
-    let shared = match times.len() - times.iter().filter(is_whole).count() {
-        0 if times.is_empty() => Some("This key owns no node.".into()),
-        0 => None,
-        1 => Some("1 node has changed its owner, and counts only while this key owned it.".into()),
-        count => Some(format!("{count} nodes have changed their owner, and count only while this key owned them.")),
-    };
+    let mut notes = Vec::new();
 
-    let unknown = (period.start < known_since_ms).then(|| {
-        let time = if known_since_ms == u64::MAX { "its next feature level".into() } else { format_utc(known_since_ms) };
-        format!(
+    let changed_owner = times.iter().filter(|times| !covers(times, period)).count();
+    match changed_owner {
+        0 if times.is_empty() => notes.push("This key owns no node.".into()),
+        0 => {}
+        1 => notes.push("1 node has changed its owner, and counts only while this key owned it.".into()),
+        count => {
+            notes.push(format!("{count} nodes have changed their owner, and count only while this key owned them."))
+        }
+    }
+
+    if period.start < known_since_ms {
+        let time =
+            if known_since_ms == u64::MAX { "its next feature level".into() } else { format_utc(known_since_ms) };
+        notes.push(format!(
             "The cluster has no record of owners before {time}. A node that changed its owner earlier counts wholly for \
              the new one, and a removed one is missing: ask by the node's key."
-        )
-    });
+        ));
+    }
 
-    shared.into_iter().chain(unknown).collect()
+    notes
+}
+
+/// Whether one of the times includes the whole period.
+fn covers(times: &[Range<u64>], period: &Range<u64>) -> bool {
+    times.iter().any(|time| time.start <= period.start && period.end <= time.end)
 }
 
 enum Answer {

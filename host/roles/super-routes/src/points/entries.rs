@@ -7,6 +7,7 @@ use api::view::{Amounts, Entries, EntriesTotal, EntryView, name_of};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
+use kernel::State as Cluster;
 use kernel::base::plain;
 use kernel::{LogIndex, MemberNumber, NodeId, RoundId};
 use rest::input::QueryParams;
@@ -19,7 +20,7 @@ use crate::csv_file::{self, Format};
 use crate::path::PathParam;
 use crate::points::accounts::{AccountOwner, unknown_account};
 use crate::points::earnings::caveats;
-use crate::response::Freshness;
+use crate::response::{Freshness, ReadResponse};
 
 list_query! {
     /// Parameters of the list of movements.
@@ -62,20 +63,13 @@ pub async fn entries(
     }
 
     let freshness = app.await_freshness(query.level()).await?;
-    let is_in_history = move |store: &Store| match owner {
-        AccountOwner::Treasury => Ok(true),
-        AccountOwner::Key(key) => store.has_past_account(key),
-    };
-    let known = app.history(freshness, is_in_history, move |is_in_history, state| match owner {
-        AccountOwner::Treasury => Ok(None),
-        AccountOwner::Key(key) => match state.members.get(&key) {
-            None if !is_in_history && !state.wallets.contains_key(&key) => Err(unknown_account(&key)),
-            member => Ok(member.map(|member| member.profile.number)),
-        },
-    });
-    let known = known.await?;
-    let applied = known.applied;
-    let account = Account { owner, member: known.body? };
+    let found = app.history(
+        freshness,
+        move |store| is_in_history(store, owner),
+        move |is_in_history, state| Account::find(owner, is_in_history, state),
+    );
+    let ReadResponse { applied, body, .. } = found.await?;
+    let account = body?;
 
     if is_csv {
         let mut response = csv_response(app, account, period, &query).await?;
@@ -100,6 +94,13 @@ pub async fn entries(
     Ok(page.await?.transpose()?.into_response())
 }
 
+fn is_in_history(store: &Store, owner: AccountOwner) -> Result<bool, StoreError> {
+    match owner {
+        AccountOwner::Treasury => Ok(true),
+        AccountOwner::Key(key) => store.has_past_account(key),
+    }
+}
+
 /// An account that exists.
 #[derive(Clone, Copy, Debug)]
 struct Account {
@@ -109,6 +110,17 @@ struct Account {
 }
 
 impl Account {
+    /// Fails for a key that is no member, has no wallet, and is not in history.
+    fn find(owner: AccountOwner, is_in_history: bool, state: &Cluster) -> Result<Self, Problem> {
+        let AccountOwner::Key(key) = owner else { return Ok(Self { owner, member: None }) };
+
+        let member = state.members.get(&key).map(|member| member.profile.number);
+        if member.is_none() && !is_in_history && !state.wallets.contains_key(&key) {
+            return Err(unknown_account(&key));
+        }
+        Ok(Self { owner, member })
+    }
+
     /// The key; `None` for the treasury.
     const fn key(self) -> Option<NodeId> {
         match self.owner {
@@ -179,9 +191,8 @@ impl Account {
         let (start, end) = store.line_keys_between(period.from_ms, period.to_ms)?;
         let mut page = self.read_all(store, Some(seek.unwrap_or(Seek::After(start))), limit)?;
 
-        let time = |item: Option<&AccountLine>| item.map(|item| item.line.now_ms);
-        let begins_before = time(page.items.first()).is_some_and(|at| at < period.from_ms);
-        let ends_after = time(page.items.last()).is_some_and(|at| at >= period.to_ms);
+        let begins_before = page.items.first().is_some_and(|item| item.line.now_ms < period.from_ms);
+        let ends_after = page.items.last().is_some_and(|item| item.line.now_ms >= period.to_ms);
         // Pages outside of the period have no items.
         page.previous = page.previous.filter(|previous| *previous > start && !begins_before);
         page.next = page.next.filter(|next| *next < end && !ends_after);

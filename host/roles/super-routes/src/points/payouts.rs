@@ -16,7 +16,7 @@ use kernel::State as Cluster;
 use kernel::points::payout::{Payout, PayoutRow};
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, page_of_map};
-use store::{Seek, Store};
+use store::Seek;
 
 use crate::App;
 use crate::path::PathParam;
@@ -33,18 +33,21 @@ pub async fn list(
     let seek = query.seek::<u64>()?.unwrap_or(Seek::Before(u64::MAX));
     let seek = seek.map(|number| u32::try_from(number).unwrap_or(u32::MAX));
 
-    let read = move |state: &Cluster| {
-        let page = page_of_map(&*state.payouts, Some(seek), limit);
-        let [next, previous] = [page.next, page.previous].map(|number| number.map(|number| number.to_string()));
-        Payouts {
-            payouts: page.items.iter().map(|(_, payout)| PayoutView::of(payout)).collect(),
-            total_points: state.paid_points().0,
-            makes_payouts: state.makes_payouts(),
-            links: PageLinks { next, previous },
-        }
-    };
+    let freshness = app.await_freshness(query.level()).await?;
+    app.read_limited(freshness, &app.capacity.lists, move |state| page_of_payouts(state, seek, limit)).await
+}
 
-    app.read_limited(app.await_freshness(query.level()).await?, &app.capacity.lists, read).await
+fn page_of_payouts(state: &Cluster, seek: Seek<u32>, limit: usize) -> Payouts {
+    let page = page_of_map(&*state.payouts, Some(seek), limit);
+    let next = page.next.map(|number| number.to_string());
+    let previous = page.previous.map(|number| number.to_string());
+
+    Payouts {
+        payouts: page.items.iter().map(|(_, payout)| PayoutView::of(payout)).collect(),
+        total_points: state.paid_points().0,
+        makes_payouts: state.makes_payouts(),
+        links: PageLinks { next, previous },
+    }
 }
 
 /// Returns a closed payout.
@@ -61,18 +64,22 @@ pub async fn one(
 }
 
 async fn find(app: &App, name: String, level: ReadLevel) -> Result<ReadResponse<Payout>, Problem> {
-    let read = move |state: &Cluster| {
-        let unknown = || Problem::new(Code::UnknownPayout, format!("no payout has the name `{name}`"));
-        state.payout(&name).cloned().ok_or_else(unknown)
-    };
-    app.read(app.await_freshness(level).await?, read).await?.transpose()
+    let freshness = app.await_freshness(level).await?;
+    app.read(freshness, move |state| state.payout(&name).cloned().ok_or_else(|| unknown_payout(&name)))
+        .await?
+        .transpose()
+}
+
+fn unknown_payout(name: &str) -> Problem {
+    Problem::new(Code::UnknownPayout, format!("no payout has the name `{name}`"))
 }
 
 /// Reads rows. A file that lacks some must never look complete, because people pay by it.
 async fn read_rows(app: &App, number: u32, positions: Range<usize>) -> Result<Vec<PayoutRow>, Problem> {
     let expected = positions.len();
-    let read = move |store: &Store| store.payout_rows(number, positions);
-    let rows = app.history(Freshness::LOCAL, read, |rows, _| rows).await?.body;
+    let read = app.history(Freshness::LOCAL, move |store| store.payout_rows(number, positions), |rows, _| rows);
+    let rows = read.await?.body;
+
     if rows.len() != expected {
         tracing::error!(payout = number, "the store lacks rows of a payout");
         return Err(Problem::new(Code::Internal, "this super lacks rows of the payout").hint("ask another super"));

@@ -2,7 +2,7 @@
 
 use api::problem::Problem;
 use api::sorting::{RewardField, parse_sort};
-use api::view::{PageLinks, RewardView, Rewards};
+use api::view::{RewardView, Rewards};
 use axum::extract::State;
 use kernel::NodeId;
 use kernel::State as Cluster;
@@ -11,6 +11,7 @@ use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map, page_links};
+use store::Seek;
 
 use crate::App;
 use crate::nodes::list::{KeyList, OwnerFilter, Row};
@@ -39,6 +40,12 @@ impl RewardsQuery {
         self.keys.as_ref().is_none_or(|keys| keys.selects(node, Row::Member(member)))
             && self.owner.is_none_or(|owner| member.owner_key() == Some(owner.0))
     }
+
+    fn add_if_matching(&self, page: &mut SortedPage, field: RewardField, node: &NodeId, member: &Member) {
+        if self.matches(node, member) {
+            page.add(node, field.value(&member.profile.name, member.hot.earned.0));
+        }
+    }
 }
 
 /// Lists the points that members earned, claimed, were paid and lost.
@@ -53,33 +60,59 @@ pub async fn rewards(
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let level = query.level();
     let shows_addresses = app.shows_addresses(caller);
-    let answer = move |nodes: Vec<NodeId>, links: PageLinks, total: Option<u64>, state: &Cluster| {
-        let view = |node: &NodeId| Some(RewardView::of(node, state.members.get(node)?, shows_addresses));
-        Rewards { rewards: nodes.iter().filter_map(view).collect(), links, total, total_issued: state.meta.issued.0 }
-    };
 
     let order = query.sort.as_deref().map(|text| parse_sort(text, &RewardField::ALL)).transpose()?;
     let Some((field, is_descending)) = order else {
         let seek = query.seek::<NodeId>()?;
-        let read = move |state: &Cluster| {
-            let select = |node: &NodeId, member: &Member| query.matches(node, member).then_some(*node);
-            let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, select);
-            answer(nodes, links, None, state)
-        };
-        return app.read_limited(app.await_freshness(level).await?, &app.capacity.lists, read).await;
+        let freshness = app.await_freshness(level).await?;
+        let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
+            rewards_by_key(&query, seek, limit, shows_addresses, state)
+        });
+        return read.await;
     };
 
     let page = SortedPage::new(is_descending, query.seek()?, limit);
-    let add = move |page: &mut SortedPage, node: &NodeId, member: &Member, _: &Cluster| {
-        if query.matches(node, member) {
-            page.add(node, field.value(&member.profile.name, member.hot.earned.0));
-        }
-    };
-    let finish = move |page: SortedPage, state: &Cluster| {
-        let total = Some(page.total);
-        let page = page.into_page();
-        answer(page.items.iter().map(|position| position.node).collect(), page_links(&page), total, state)
-    };
+    let freshness = app.await_freshness(level).await?;
+    app.fold_members(
+        freshness,
+        page,
+        move |page, node, member, _| query.add_if_matching(page, field, node, member),
+        move |page, state| sorted_rewards(page, shows_addresses, state),
+    )
+    .await
+}
 
-    app.fold_members(app.await_freshness(level).await?, page, add, finish).await
+/// A page in the order of the public keys.
+fn rewards_by_key(
+    query: &RewardsQuery,
+    seek: Option<Seek<NodeId>>,
+    limit: usize,
+    shows_addresses: bool,
+    state: &Cluster,
+) -> Rewards {
+    let (nodes, links) = filtered_page_of_map(&state.members, seek, limit, |node: &NodeId, member: &Member| {
+        query.matches(node, member).then_some(*node)
+    });
+
+    let rewards = reward_views(&nodes, shows_addresses, state);
+    Rewards { rewards, links, total: None, total_issued: state.meta.issued.0 }
+}
+
+fn sorted_rewards(sorted: SortedPage, shows_addresses: bool, state: &Cluster) -> Rewards {
+    let total = Some(sorted.total);
+    let page = sorted.into_page();
+    let nodes: Vec<NodeId> = page.items.iter().map(|position| position.node).collect();
+
+    let rewards = reward_views(&nodes, shows_addresses, state);
+    Rewards { rewards, links: page_links(&page), total, total_issued: state.meta.issued.0 }
+}
+
+fn reward_views(nodes: &[NodeId], shows_addresses: bool, state: &Cluster) -> Vec<RewardView> {
+    let mut views = Vec::new();
+    for node in nodes {
+        if let Some(member) = state.members.get(node) {
+            views.push(RewardView::of(node, member, shows_addresses));
+        }
+    }
+    views
 }

@@ -30,6 +30,17 @@ impl CachedTree {
     fn get(&self, round: RoundId) -> Option<SealedTree> {
         self.0.lock().as_ref().filter(|(requested, _)| *requested == round).map(|(_, tree)| Arc::clone(tree))
     }
+
+    fn get_or_rebuild(&self, store: &Store, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
+        // Another request may have rebuilt the tree while this one waited.
+        if let Some(tree) = self.get(round) {
+            return Ok(tree);
+        }
+
+        let tree = rebuild(store, latest, round)?;
+        *self.0.lock() = Some((round, Arc::clone(&tree)));
+        Ok(tree)
+    }
 }
 
 impl StatementTrees {
@@ -46,22 +57,14 @@ impl StatementTrees {
 
         // The thread stores the result, even if the client has disconnected.
         let store = Arc::clone(&app.part.store);
-        let work = move || match cached.get(round) {
-            // Another request has rebuilt it while this one waited.
-            Some(tree) => Ok(tree),
-            None => rebuild(&store, latest, round).inspect(|tree| *cached.0.lock() = Some((round, Arc::clone(tree)))),
-        };
-        app.capacity.replays.run(app.capacity_timeout(), work).await?
+        app.capacity.replays.run(app.capacity_timeout(), move || cached.get_or_rebuild(&store, latest, round)).await?
     }
 }
 
 fn rebuild(store: &Store, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
-    let missing = || {
-        Problem::new(Code::NoStatement, format!("history has no statement of round {round} or an earlier round"))
-            .hint("ask for a later round; to keep more history, raise history.max_bytes")
-    };
-    let signed = store.sealed_statement(latest, round).map_err(store_failed)?.ok_or_else(missing)?;
-    let tree = StatementTree::of(&store.state_at(signed.statement.index).map_err(store_failed)?.ok_or_else(missing)?);
+    let signed = store.sealed_statement(latest, round).map_err(store_failed)?.ok_or_else(|| no_statement(round))?;
+    let state = store.state_at(signed.statement.index).map_err(store_failed)?.ok_or_else(|| no_statement(round))?;
+    let tree = StatementTree::of(&state);
 
     if tree.statement != signed.statement {
         let round = signed.statement.round;
@@ -72,4 +75,9 @@ fn rebuild(store: &Store, latest: StatementLink, round: RoundId) -> Result<Seale
     }
 
     Ok(Arc::new((signed, tree)))
+}
+
+fn no_statement(round: RoundId) -> Problem {
+    Problem::new(Code::NoStatement, format!("history has no statement of round {round} or an earlier round"))
+        .hint("ask for a later round; to keep more history, raise history.max_bytes")
 }

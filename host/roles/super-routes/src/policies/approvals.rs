@@ -15,7 +15,6 @@ use kernel::{Command, Digest, Feature, NodeId, Operation, Rejection};
 use rest::access::Caller;
 use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery};
 use rest::parameters::envelope_body;
-use store::Store;
 
 use crate::App;
 use crate::conditions::ChangeAuthor;
@@ -36,8 +35,10 @@ pub async fn approvers(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<ApproversView>, Problem> {
     let only_about = caller.only_about(&app);
-    let view = move |state: &Cluster| check_reader(only_about, state).map(|()| ApproversView::of(state));
-    app.read(app.await_freshness(query.level()).await?, view).await?.transpose()
+    let freshness = app.await_freshness(query.level()).await?;
+
+    let read = app.read(freshness, move |state| check_reader(only_about, state).map(|()| ApproversView::of(state)));
+    read.await?.transpose()
 }
 
 /// Returns a change that waits for approvals. For a payout, it has the preview with all rows.
@@ -56,25 +57,47 @@ pub async fn change_request(
     let now_ms = app.part.group.now_ms();
     let freshness = app.await_freshness(query.level()).await?;
 
-    let read = move |state: &Cluster| {
+    let read = app.read(freshness, move |state| {
         check_reader(only_about, state)?;
-        let open = state.change_requests(state.meta.stamp_ms).find(|open| number.parse() == Ok(open.number));
-        let view = open.and_then(|open| ChangeRequestView::of(open, state));
-        let (open, view) = open.zip(view).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
+        OpenRequest::read(&number, caller, now_ms, state)
+    });
+    let OpenRequest { request, draft } = read.await?.body?;
+
+    let detail = app.history(
+        freshness,
+        move |store| Ok(draft.map(|draft| draft.finish(store, true)).transpose()),
+        move |payout, _| payout.map(|payout| ChangeRequestDetail { request, payout }),
+    );
+    detail.await?.transpose()
+}
+
+/// What the state knows of a change that waits for approvals.
+struct OpenRequest {
+    request: ChangeRequestView,
+    /// `None` unless the change is a payout that can still be closed, and the caller may see its addresses.
+    draft: Option<Draft>,
+}
+
+impl OpenRequest {
+    fn read(number: &str, caller: Caller, now_ms: u64, state: &Cluster) -> Result<Self, Problem> {
+        let mut requests = state.change_requests(state.meta.stamp_ms);
+        let open =
+            requests.find(|open| number.parse() == Ok(open.number)).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
+        let request = ChangeRequestView::of(open, state).ok_or_else(|| Problem::of(Code::UnknownRequest))?;
 
         let sees_addresses = !state.hides_payout_addresses()
             || caller.is_operator()
             || caller.key().is_some_and(|key| is_approver(key, state));
-        let shown = if sees_addresses && view.void.is_none() { state.shown_payout(open) } else { None };
-        let draft = shown
-            .map(|(payout, rows)| Draft::new(state, state.without_changed_rows(payout, rows), rows.into(), now_ms));
-        Ok::<_, Problem>((view, draft))
-    };
-    let (request, draft) = app.read(freshness, read).await?.body?;
+        if !sees_addresses || request.void.is_some() {
+            return Ok(Self { request, draft: None });
+        }
 
-    let finish = move |store: &Store| Ok(draft.map(|draft| draft.finish(store, true)).transpose());
-    let detail = move |payout: Result<_, Problem>, _: &Cluster| Ok(ChangeRequestDetail { request, payout: payout? });
-    app.history(freshness, finish, detail).await?.transpose()
+        let draft = state.shown_payout(open).map(|(shown, rows)| {
+            let payout = state.without_changed_rows(shown, rows);
+            Draft::new(state, payout, rows.into(), now_ms)
+        });
+        Ok(Self { request, draft })
+    }
 }
 
 fn is_approver(key: NodeId, state: &Cluster) -> bool {
@@ -182,9 +205,13 @@ async fn store_approval(app: &App, command: Command) -> Result<Approval, Problem
     let checked = approval.clone();
 
     // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
-    let check =
-        move |state: &Cluster| state.check_approval(&checked).map_err(|rejection| explain(rejection, &checked, state));
-    if app.read(app.await_linearizable().await?, check).await?.body? {
+    let freshness = app.await_linearizable().await?;
+    let read = app.read(freshness, move |state| {
+        state.check_approval(&checked).map_err(|rejection| explain(rejection, &checked, state))
+    });
+    let is_new = read.await?.body?;
+
+    if is_new {
         app.part.group.propose(Command::Approve(approval.clone())).await??;
     }
     Ok(*approval)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use api::problem::{Code, Problem};
 use api::view::non_empty;
 use axum::extract::State;
+use kernel::checks::report::CheckCounts;
 use kernel::policies::decide::{Description, Slot};
 use kernel::{Digest, Move, MoveCause, RoundId, RoundRecord};
 use parking_lot::Mutex;
@@ -105,6 +106,13 @@ pub async fn decisions(
     .await
 }
 
+/// The first round in which a slot had another policy.
+struct PolicyChange {
+    round: RoundId,
+    time_ms: u64,
+    policy: Option<Digest>,
+}
+
 fn read(
     store: &Store,
     rewards: &RewardCache,
@@ -114,20 +122,22 @@ fn read(
 ) -> Result<Decisions, StoreError> {
     let mut heads = BTreeMap::new();
     let mut changes = Vec::new();
-    let mut first = None;
-    let mut before = None;
+    let mut first_round = None;
+    let mut previous_policy: Option<Option<Digest>> = None;
     window.read(store, |bucket, head| {
         let policy = policy_of(&head, slot);
-        if before.replace(policy).is_some_and(|before| before != policy) {
-            changes.push((head.round, head.now_ms, policy));
+        if previous_policy.is_some_and(|previous| previous != policy) {
+            changes.push(PolicyChange { round: head.round, time_ms: head.now_ms, policy });
         }
-        first.get_or_insert(head.round);
+        previous_policy = Some(policy);
+
+        first_round.get_or_insert(head.round);
         heads.insert(bucket, head);
     })?;
 
     let mut moves = BTreeMap::new();
     if slot == Slot::Ban
-        && let Some(first) = first
+        && let Some(first) = first_round
     {
         let incomplete = read_moves(store, first, |moved| {
             let of_bucket: &mut Tally = moves.entry(window.bucket_of(moved.round)).or_default();
@@ -146,7 +156,7 @@ fn read(
     }
 
     let mut swaps = Vec::new();
-    for (round, time_ms, policy) in changes {
+    for PolicyChange { round, time_ms, policy } in changes {
         let name = non_empty(&description_of(store, policy)?.name);
         swaps.push(Swap { round: round.0, time_ms, digest: policy.map(|digest| digest.to_string()), name });
     }
@@ -164,19 +174,19 @@ pub(super) fn of_round(
 ) -> Result<Vec<Decision>, StoreError> {
     match (slot, head.checks) {
         (Slot::Reward, _) => rewards.get(store, ownerless, head.round),
-        (Slot::Check, Some(checks)) => {
-            let counts = [("passed", checks.passed), ("failed", checks.failed), ("unknown", checks.unknown)];
-            let decision = |(outcome, nodes): (_, u32)| Decision {
-                outcome,
-                reason: None,
-                withheld: None,
-                nodes: nodes.into(),
-                points: None,
-            };
-            Ok(counts.into_iter().filter(|(_, nodes)| *nodes > 0).map(decision).collect())
-        }
+        (Slot::Check, Some(checks)) => Ok(check_decisions(checks)),
         (Slot::Check | Slot::Ban | Slot::Signing, _) => Ok(Vec::new()),
     }
+}
+
+fn check_decisions(checks: CheckCounts) -> Vec<Decision> {
+    let mut decisions = Vec::new();
+    for (outcome, nodes) in [("passed", checks.passed), ("failed", checks.failed), ("unknown", checks.unknown)] {
+        if nodes > 0 {
+            decisions.push(Decision { outcome, reason: None, withheld: None, nodes: nodes.into(), points: None });
+        }
+    }
+    decisions
 }
 
 /// Visits the changes of standing since a round that no operator made, newest first. If there are too many, it returns
@@ -191,8 +201,12 @@ pub(super) fn read_moves(
     loop {
         let page = store.moves(None, seek, MAX_PAGE_ITEMS.into())?;
         count += page.items.len();
-        let wanted = |moved: &&Move| moved.round >= since && !matches!(moved.by, MoveCause::Operator(_));
-        page.items.iter().rev().filter(wanted).for_each(&mut visit);
+
+        for moved in page.items.iter().rev() {
+            if moved.round >= since && !matches!(moved.by, MoveCause::Operator(_)) {
+                visit(moved);
+            }
+        }
 
         match page.previous.filter(|oldest| oldest.round >= since) {
             None => return Ok(None),
@@ -213,7 +227,13 @@ fn description_of(store: &Store, policy: Option<Digest>) -> Result<Description, 
 
 /// The number of members and their points, by outcome and reason.
 #[derive(Debug)]
-struct Tally<Reason = Option<String>>(BTreeMap<(&'static str, Reason), (u64, Option<i64>)>);
+struct Tally<Reason = Option<String>>(BTreeMap<(&'static str, Reason), Total>);
+
+#[derive(Debug, Default)]
+struct Total {
+    nodes: u64,
+    points: Option<i64>,
+}
 
 impl<Reason> Default for Tally<Reason> {
     fn default() -> Self {
@@ -223,18 +243,19 @@ impl<Reason> Default for Tally<Reason> {
 
 impl<Reason: Ord> Tally<Reason> {
     fn add(&mut self, outcome: &'static str, reason: Reason, points: Option<i64>) {
-        let (nodes, sum) = self.0.entry((outcome, reason)).or_default();
-        *nodes += 1;
-        *sum = points.map(|points| sum.unwrap_or(0).saturating_add(points));
+        let total = self.0.entry((outcome, reason)).or_default();
+        total.nodes += 1;
+        total.points = points.map(|points| total.points.unwrap_or(0).saturating_add(points));
     }
 
     /// The most frequent decision comes first.
     fn into_decisions_with(self, explain: impl Fn(Reason) -> (Option<String>, Option<&'static str>)) -> Vec<Decision> {
-        let decision = |((outcome, reason), (nodes, points))| {
+        let mut decisions = Vec::new();
+        for ((outcome, reason), Total { nodes, points }) in self.0 {
             let (reason, withheld) = explain(reason);
-            Decision { outcome, reason, withheld, nodes, points }
-        };
-        let mut decisions: Vec<_> = self.0.into_iter().map(decision).collect();
+            decisions.push(Decision { outcome, reason, withheld, nodes, points });
+        }
+
         decisions.sort_by_key(|decision| std::cmp::Reverse(decision.nodes));
         decisions
     }

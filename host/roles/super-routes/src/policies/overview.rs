@@ -87,8 +87,12 @@ pub async fn page_decisions(
         let points =
             app.fold_members(freshness, PointSums::default(), PointSums::add, PointSums::into_view).await?.body;
         let ownerless = Ownerless::read(&app, freshness).await?;
-        let read_store = move |store: &Store| Latest::read(store, &caches.rewards, &ownerless);
-        app.history(freshness, read_store, |latest, state| latest.into_view(points, state)).await
+        app.history(
+            freshness,
+            move |store| Latest::read(store, &caches.rewards, &ownerless),
+            |latest, state| latest.into_view(points, state),
+        )
+        .await
     };
     app.caches.latest_decisions.get(&app, freshness, read).await
 }
@@ -112,19 +116,22 @@ impl PointSums {
     }
 
     fn into_view(self, state: &Cluster) -> Option<PagePoints> {
-        let earner = |(Reverse(points), node): (_, NodeId)| Earner {
-            node: node.to_string(),
-            name: name_of(state, &node),
-            points,
-        };
-
         let issued = state.meta.issued.0;
-        (issued > 0).then(|| PagePoints {
+        if issued <= 0 {
+            return None;
+        }
+
+        let mut top = Vec::new();
+        for (Reverse(points), node) in self.top {
+            top.push(Earner { node: node.to_string(), name: name_of(state, &node), points });
+        }
+
+        Some(PagePoints {
             issued,
             claimed: self.claimed,
             claimed_to_wallets: self.claimed.saturating_sub(self.paid_out),
             paid_out: state.paid_points().0,
-            top: self.top.into_iter().map(earner).collect(),
+            top,
         })
     }
 }
@@ -134,45 +141,63 @@ impl PointSums {
 struct Latest {
     rewards: Vec<Decision>,
     checks: Vec<Decision>,
-    /// Each with the number of changes to the same standing in its round.
-    moves: Vec<(Move, u64)>,
+    moves: Vec<LatestMove>,
+}
+
+/// The latest change to one standing.
+#[derive(Debug)]
+struct LatestMove {
+    moved: Move,
+    /// The number of changes to the same standing in its round.
+    count: u64,
 }
 
 impl Latest {
-    fn read(store: &Store, rewards: &RewardCache, ownerless: &Ownerless) -> Result<Self, StoreError> {
+    fn read(store: &Store, cache: &RewardCache, ownerless: &Ownerless) -> Result<Self, StoreError> {
         let Some(head) = store.rounds(None, 1)?.items.pop() else { return Ok(Self::default()) };
 
-        let mut moves: Vec<(Move, u64)> = Vec::new();
-        if let Some(oldest) = store.moves(None, None, LATEST_MOVES)?.items.first() {
-            read_moves(store, oldest.round, |moved| match moves.iter_mut().find(|(later, _)| later.to == moved.to) {
-                Some((later, count)) => *count += u64::from(later.round == moved.round),
-                None => moves.push((moved.clone(), 1)),
-            })?;
-        }
-
-        let of = |slot| of_round(store, rewards, ownerless, slot, &head);
-        Ok(Self { rewards: of(Slot::Reward)?, checks: of(Slot::Check)?, moves })
+        let moves = latest_moves(store)?;
+        let rewards = of_round(store, cache, ownerless, Slot::Reward, &head)?;
+        let checks = of_round(store, cache, ownerless, Slot::Check, &head)?;
+        Ok(Self { rewards, checks, moves })
     }
 
     fn into_view(self, points: Option<PagePoints>, state: &Cluster) -> PageDecisions {
-        let slots = [
-            (Slot::Check, state.running_check().is_some(), self.checks, Vec::new()),
-            (Slot::Reward, points.is_some(), self.rewards, Vec::new()),
-            (Slot::Ban, true, Vec::new(), self.moves),
-            (Slot::Signing, true, Vec::new(), Vec::new()),
-        ];
+        let mut policies = Vec::new();
+        if state.running_check().is_some() {
+            policies.extend(page_policy(Slot::Check, self.checks, &[], state));
+        }
+        if points.is_some() {
+            policies.extend(page_policy(Slot::Reward, self.rewards, &[], state));
+        }
+        policies.extend(page_policy(Slot::Ban, Vec::new(), &self.moves, state));
+        policies.extend(page_policy(Slot::Signing, Vec::new(), &[], state));
 
-        let policy = |(slot, is_used, decisions, moves): (Slot, bool, _, Vec<(Move, u64)>)| {
-            let (_, row) = state.active(slot).filter(|_| is_used)?;
-            Some(PagePolicy {
-                slot: slot.name(),
-                name: non_empty(&row.description.name),
-                decisions,
-                moves: moves.iter().map(|(moved, _)| MoveView::of(moved, state)).collect(),
-                move_counts: moves.iter().map(|(moved, count)| (moved.to.name().to_owned(), *count)).collect(),
-            })
-        };
-
-        PageDecisions { policies: slots.into_iter().filter_map(policy).collect(), points }
+        PageDecisions { policies, points }
     }
+}
+
+/// The latest change to each standing, newest first.
+fn latest_moves(store: &Store) -> Result<Vec<LatestMove>, StoreError> {
+    let page = store.moves(None, None, LATEST_MOVES)?;
+    let Some(oldest) = page.items.first() else { return Ok(Vec::new()) };
+
+    let mut moves: Vec<LatestMove> = Vec::new();
+    read_moves(store, oldest.round, |moved| match moves.iter_mut().find(|latest| latest.moved.to == moved.to) {
+        Some(latest) => latest.count += u64::from(latest.moved.round == moved.round),
+        None => moves.push(LatestMove { moved: moved.clone(), count: 1 }),
+    })?;
+    Ok(moves)
+}
+
+/// `None` if the slot has no active policy.
+fn page_policy(slot: Slot, decisions: Vec<Decision>, moves: &[LatestMove], state: &Cluster) -> Option<PagePolicy> {
+    let (_, row) = state.active(slot)?;
+    Some(PagePolicy {
+        slot: slot.name(),
+        name: non_empty(&row.description.name),
+        decisions,
+        moves: moves.iter().map(|latest| MoveView::of(&latest.moved, state)).collect(),
+        move_counts: moves.iter().map(|latest| (latest.moved.to.name().to_owned(), latest.count)).collect(),
+    })
 }

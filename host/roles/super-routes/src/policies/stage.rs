@@ -13,7 +13,7 @@ use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use config::builtin;
+use config::builtin::{self, Builtin};
 use config::json::canonical;
 use kernel::State as Cluster;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
@@ -138,42 +138,46 @@ async fn stage_policy(
         Some(key) => stage_once(app, key, slot, component, config, by).await?,
         None => stage_now(app, slot, component, config, by).await?,
     };
-    let PolicyWarnings { warnings, rehearsed } = super::warnings::of_staged(app, slot, staged.policy, config).await?;
-
-    let view = app.read(Freshness::LOCAL, move |state| {
-        let row = state.policies.get(&staged.policy)?;
-        let handover = state.handover_to(slot, staged.policy, row.schema(), Switch::Activation);
-        let mut notes = Vec::from_iter(reset_keys_note(slot, row.into(), state));
-        notes.extend(state.missing_label_values(row).map(|missing| missing.to_string()));
-        Some(StagedView {
-            slot: slot.name().into(),
-            digest: staged.policy.to_string(),
-            component: row.component.to_string(),
-            config_digest: row.config_digest.to_string(),
-            name: non_empty(&row.description.name),
-            version: non_empty(&row.description.version),
-            memory_bytes: row.description.memory_bytes,
-            memory_schema: non_empty(&row.description.memory_schema),
-            incoming_memory: handover.incoming_memory().map(|memory| memory.name().into()),
-            handover: Some(handover.into()),
-            memory_empty: staged.memory_empty,
-            strikes_reset: staged.strikes_reset,
-            removed: staged
-                .removed
-                .as_ref()
-                .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) }),
-            replicas: replicas(row, state),
-            approvals: ApprovalsView::of(&staged.policy, state),
-            about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
-            diff: Difference::to_active(slot, row.into(), state),
-            notes,
-            warnings,
-            rehearsed,
-        })
-    });
+    let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
 
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
+    let view = app.read(Freshness::LOCAL, move |state| staged_view(slot, &staged, warnings, state));
     view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
+}
+
+fn staged_view(slot: Slot, staged: &Staged, warnings: PolicyWarnings, state: &Cluster) -> Option<StagedView> {
+    let row = state.policies.get(&staged.policy)?;
+    let handover = state.handover_to(slot, staged.policy, row.schema(), Switch::Activation);
+    let removed = staged
+        .removed
+        .as_ref()
+        .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) });
+
+    let mut notes = Vec::from_iter(reset_keys_note(slot, row.into(), state));
+    notes.extend(state.missing_label_values(row).map(|missing| missing.to_string()));
+
+    Some(StagedView {
+        slot: slot.name().into(),
+        digest: staged.policy.to_string(),
+        component: row.component.to_string(),
+        config_digest: row.config_digest.to_string(),
+        name: non_empty(&row.description.name),
+        version: non_empty(&row.description.version),
+        memory_bytes: row.description.memory_bytes,
+        memory_schema: non_empty(&row.description.memory_schema),
+        incoming_memory: handover.incoming_memory().map(|memory| memory.name().into()),
+        handover: Some(handover.into()),
+        memory_empty: staged.memory_empty,
+        strikes_reset: staged.strikes_reset,
+        removed,
+        replicas: replicas(row, state),
+        approvals: ApprovalsView::of(&staged.policy, state),
+        about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
+        diff: Difference::to_active(slot, row.into(), state),
+        notes,
+        warnings: warnings.warnings,
+        rehearsed: warnings.rehearsed,
+    })
 }
 
 /// Stages a policy, unless a request with the same key has staged it already.
@@ -191,18 +195,14 @@ async fn stage_once(
     let _exclusive = app.caches.in_flight.enter(key).await;
 
     let bytes = Arc::clone(&component);
-    let policy = Digest::of_policy(blocking(move || Digest::of(&bytes)).await?, Digest::of(config.as_bytes()));
+    let component_digest = blocking(move || Digest::of(&bytes)).await?;
+    let policy = Digest::of_policy(component_digest, Digest::of(config.as_bytes()));
     let request = Digest::of(format!("stage {slot} {policy}").as_bytes());
+
     if let Some(first) = app.answer_from_state(move |state| state.first_reply(&key, request).transpose()).await? {
         first?;
         by.repeat.set();
-        let describe = move |state: &Cluster| Staged {
-            policy,
-            memory_empty: state.memory_empty(slot, policy, Switch::Activation),
-            strikes_reset: state.strikes_reset(slot, policy, Switch::Activation),
-            removed: None,
-        };
-        return Ok(app.read(Freshness::LOCAL, describe).await?.body);
+        return Ok(app.read(Freshness::LOCAL, move |state| already_staged(slot, policy, state)).await?.body);
     }
 
     let staged = stage_now(app, slot, component, config, by).await?;
@@ -215,6 +215,16 @@ async fn stage_once(
     Ok(staged)
 }
 
+/// The result for a repeated request, which removes no candidate.
+fn already_staged(slot: Slot, policy: Digest, state: &Cluster) -> Staged {
+    Staged {
+        policy,
+        memory_empty: state.memory_empty(slot, policy, Switch::Activation),
+        strikes_reset: state.strikes_reset(slot, policy, Switch::Activation),
+        removed: None,
+    }
+}
+
 async fn stage_now(
     app: &App,
     slot: Slot,
@@ -222,7 +232,8 @@ async fn stage_now(
     config: &str,
     by: &ChangeAuthor,
 ) -> Result<Staged, Problem> {
-    let (method, author) = (by.operator.method(), by.operator.author());
+    let method = by.operator.method();
+    let author = by.operator.author();
     let staged = app.part.policies.stage_candidate(slot, component, config, method, Some(author)).await?;
     staged.map_err(|findings| not_admitted(&findings))
 }
@@ -257,24 +268,11 @@ async fn preview(
     let description = admitted.description.clone();
     let text = config.clone();
     let component = admitted.component;
-    let describe = move |state: &Cluster| {
+    let read = app.read(Freshness::LOCAL, move |state| {
         let policy = PolicyParts { component, config: &text, description: &description };
-        DryRunView {
-            digest: digest.to_string(),
-            name: non_empty(&description.name),
-            version: non_empty(&description.version),
-            differences: None,
-            approvals: ApprovalsView::of(&digest, state),
-            about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
-            diff: Difference::to_active(slot, policy, state),
-            notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
-            handover: Some(
-                state.handover_to(slot, digest, MemorySchema::new(&description, component), Switch::Activation).into(),
-            ),
-            trial: None,
-        }
-    };
-    let view = app.read(Freshness::LOCAL, describe).await?.body;
+        preview_view(slot, digest, policy, state)
+    });
+    let view = read.await?.body;
 
     if let Some(node) = member {
         return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
@@ -286,12 +284,31 @@ async fn preview(
     let store = Arc::clone(&part.store);
     let group = part.group.clone();
     let policies = part.policies.clone();
-    let run = move || {
+    let simulation = app.capacity.replays.run(app.capacity_timeout(), move || {
         let run = shadow::dry_run(&group, &store, &policies, slot, &admitted, &config, at)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
-    };
-    let differences = app.capacity.replays.run(app.capacity_timeout(), run).await?.map_err(store_failed)?;
+    });
+    let differences = simulation.await?.map_err(store_failed)?;
     Ok(DryRunView { differences, ..view })
+}
+
+/// The part of a preview that needs no call of the policy.
+fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Cluster) -> DryRunView {
+    let schema = MemorySchema::new(policy.description, policy.component);
+    let handover = state.handover_to(slot, digest, schema, Switch::Activation);
+
+    DryRunView {
+        digest: digest.to_string(),
+        name: non_empty(&policy.description.name),
+        version: non_empty(&policy.description.version),
+        differences: None,
+        approvals: ApprovalsView::of(&digest, state),
+        about: PolicyAbout::of(policy, state.meta.settings.interval_ms),
+        diff: Difference::to_active(slot, policy, state),
+        notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
+        handover: Some(handover.into()),
+        trial: None,
+    }
 }
 
 async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> Result<TrialView, Problem> {
@@ -329,82 +346,104 @@ impl StageForm {
         // The parser of forms has a limit of its own, which is 2 MB by default.
         DefaultBodyLimit::max(BODY_BYTES).apply(&mut request);
 
-        let bad = |detail: String| Problem::new(Code::BadForm, detail);
-        let form = Multipart::from_request(request, &()).await;
-        let mut form = form.map_err(|_| bad("Content-Type: expected multipart/form-data with a boundary".into()))?;
+        let mut multipart = Multipart::from_request(request, &())
+            .await
+            .map_err(|_| bad_form("Content-Type: expected multipart/form-data with a boundary"))?;
 
-        let Self { mut component, mut component_digest, mut builtin, mut config, mut dry_run } = Self::default();
-        while let Some(field) = form.next_field().await.map_err(|error| bad(error.body_text()))? {
+        let mut form = Self::default();
+        while let Some(field) = multipart.next_field().await.map_err(|error| bad_form(error.body_text()))? {
             let name = field.name().unwrap_or_default().to_string();
-            let bytes = field.bytes().await.map_err(|error| bad(error.body_text()))?;
-            match name.as_str() {
-                "component" if component.is_none() => component = Some(Arc::from(&bytes[..])),
-                "component_digest" if component_digest.is_none() => {
-                    let digest = String::from_utf8_lossy(&bytes).parse::<Digest>();
-                    component_digest = Some(digest.map_err(|error| bad(format!("component_digest: {error}")))?);
-                }
-                "builtin" if builtin.is_none() => builtin = Some(String::from_utf8_lossy(&bytes).into_owned()),
-                "config" if config.is_none() => {
-                    let text = decode(&bytes).map_err(|error| bad(format!("config: {error}; {}", error.hint())))?;
-                    config = Some(canonical(&text).map_err(|error| bad(format!("config: {error}")))?);
-                }
-                "dry_run" => {
-                    let value = String::from_utf8_lossy(&bytes).parse::<bool>();
-                    dry_run |= value.map_err(|_| bad("dry_run: expected `true` or `false`".into()))?;
-                }
-                "component" | "component_digest" | "builtin" | "config" => {
-                    return Err(bad(format!("{name}: this part occurs twice")));
-                }
-                other => {
-                    return Err(bad(format!(
-                        "unknown part `{other}`; the parts are `component`, `component_digest`, `builtin`, `config` and `dry_run`"
-                    )));
-                }
+            let bytes = field.bytes().await.map_err(|error| bad_form(error.body_text()))?;
+            form.add_part(&name, &bytes)?;
+        }
+        Ok(form)
+    }
+
+    fn add_part(&mut self, name: &str, bytes: &[u8]) -> Result<(), Problem> {
+        match name {
+            "component" if self.component.is_none() => self.component = Some(Arc::from(bytes)),
+            "component_digest" if self.component_digest.is_none() => {
+                let digest = String::from_utf8_lossy(bytes).parse::<Digest>();
+                self.component_digest = Some(digest.map_err(|error| bad_form(format!("component_digest: {error}")))?);
+            }
+            "builtin" if self.builtin.is_none() => self.builtin = Some(String::from_utf8_lossy(bytes).into_owned()),
+            "config" if self.config.is_none() => {
+                let text = decode(bytes).map_err(|error| bad_form(format!("config: {error}; {}", error.hint())))?;
+                self.config = Some(canonical(&text).map_err(|error| bad_form(format!("config: {error}")))?);
+            }
+            "dry_run" => {
+                let value = String::from_utf8_lossy(bytes).parse::<bool>();
+                self.dry_run |= value.map_err(|_| bad_form("dry_run: expected `true` or `false`"))?;
+            }
+            "component" | "component_digest" | "builtin" | "config" => {
+                return Err(bad_form(format!("{name}: this part occurs twice")));
+            }
+            other => {
+                return Err(bad_form(format!(
+                    "unknown part `{other}`; the parts are `component`, `component_digest`, `builtin`, `config` and `dry_run`"
+                )));
             }
         }
-
-        Ok(Self { component, component_digest, builtin, config, dry_run })
+        Ok(())
     }
 
     /// The component and the config that the form names.
     async fn resolve(self, app: &App, slot: Slot) -> Result<(Arc<[u8]>, String), Problem> {
-        let bad = |detail: String| Problem::new(Code::BadForm, detail);
         let component = match (self.component, self.component_digest) {
-            (Some(_), Some(_)) => return Err(bad("component_digest: not valid together with `component`".into())),
-            (None, Some(digest)) => {
-                let stored = move |state: &Cluster| state.components.get(&digest).cloned();
-                let stored = app.read(app.await_linearizable().await?, stored).await?.body;
-                Some(stored.ok_or_else(|| {
-                    bad("component_digest: the cluster has no such component".into()).hint("send it as `component`")
-                })?)
-            }
+            (Some(_), Some(_)) => return Err(bad_form("component_digest: not valid together with `component`")),
+            (None, Some(digest)) => Some(stored_component(app, digest).await?),
             (component, None) => component,
         };
 
         match (component, self.builtin, self.config) {
             (Some(component), None, config) => Ok((component, config.unwrap_or_else(|| "{}".into()))),
             (None, Some(name), config) => {
-                let of_slot = || builtin::ALL.iter().filter(|builtin| builtin.slot == slot);
-                let found = of_slot().find(|builtin| builtin.name == name.strip_prefix("builtin:").unwrap_or(&name));
-                let found = found.ok_or_else(|| {
-                    let names: Vec<&str> = of_slot().map(|builtin| builtin.name).collect();
-                    bad(format!("builtin: the slot {slot} has no built-in component `{}`", shortened(&name, 64)))
-                        .hint(format!("use {}; `pingward policy builtins` describes them", names.join(" or ")))
-                })?;
+                let found = find_builtin(slot, &name)?;
                 Ok((found.component.into(), config.unwrap_or_else(|| found.config.into())))
             }
-            (None, None, Some(config)) => {
-                let active = move |state: &Cluster| state.components.get(&state.active(slot)?.1.component).cloned();
-                let component = app.read(app.await_linearizable().await?, active).await?.body.ok_or_else(|| {
-                    bad(format!("component: the slot {slot} has no active policy that could get this config"))
-                        .hint("name a component: a file, or a built-in one")
-                })?;
-                Ok((component, config))
-            }
-            (Some(_), Some(_), _) => Err(bad("builtin: this part cannot be used together with `component`".into())),
-            (None, None, None) => Err(bad("component: this part is missing".into())),
+            (None, None, Some(config)) => Ok((active_component(app, slot).await?, config)),
+            (Some(_), Some(_), _) => Err(bad_form("builtin: this part cannot be used together with `component`")),
+            (None, None, None) => Err(bad_form("component: this part is missing")),
         }
     }
+}
+
+async fn stored_component(app: &App, digest: Digest) -> Result<Arc<[u8]>, Problem> {
+    let freshness = app.await_linearizable().await?;
+    let read = app.read(freshness, move |state| state.components.get(&digest).cloned());
+
+    read.await?
+        .body
+        .ok_or_else(|| bad_form("component_digest: the cluster has no such component").hint("send it as `component`"))
+}
+
+async fn active_component(app: &App, slot: Slot) -> Result<Arc<[u8]>, Problem> {
+    let freshness = app.await_linearizable().await?;
+    let read = app.read(freshness, move |state| {
+        let (_, row) = state.active(slot)?;
+        state.components.get(&row.component).cloned()
+    });
+
+    read.await?.body.ok_or_else(|| {
+        bad_form(format!("component: the slot {slot} has no active policy that could get this config"))
+            .hint("name a component: a file, or a built-in one")
+    })
+}
+
+fn find_builtin(slot: Slot, name: &str) -> Result<&'static Builtin, Problem> {
+    let bare_name = name.strip_prefix("builtin:").unwrap_or(name);
+    let of_slot = builtin::ALL.iter().filter(|builtin| builtin.slot == slot);
+    if let Some(found) = of_slot.clone().find(|builtin| builtin.name == bare_name) {
+        return Ok(found);
+    }
+
+    let names: Vec<&str> = of_slot.map(|builtin| builtin.name).collect();
+    let detail = format!("builtin: the slot {slot} has no built-in component `{}`", shortened(name, 64));
+    Err(bad_form(detail).hint(format!("use {}; `pingward policy builtins` describes them", names.join(" or "))))
+}
+
+fn bad_form(detail: impl Into<String>) -> Problem {
+    Problem::new(Code::BadForm, detail)
 }
 
 /// The error for a component that failed an admission check.

@@ -98,25 +98,38 @@ async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result
     blocking(move || {
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
-        let round = last_round(&group, &store, digest).map_err(store_failed)?;
-        let past_rounds = Some(round.is_some().into());
-        let concern = round.as_ref().and_then(|round| round.run(&policy));
-        // The synthetic rehearsal says more about a fault.
-        let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
-
-        let mut warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
-        warnings.extend(concern.iter().map(ToString::to_string));
-        if slot == Slot::Reward {
-            warnings.extend(fee_change(&group, round, digest, &policy).map(|change| change.to_string()));
-        }
-        warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
-
-        let rehearsed =
-            Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None };
-        Ok(PolicyWarnings { warnings, rehearsed: Some(rehearsed) })
+        of_reward_or_ban(&group, &store, digest, synthetic)
     })
     .await?
+}
+
+/// Runs a reward or ban policy on synthetic rounds, and then on the last settled round.
+fn of_reward_or_ban(
+    group: &Group,
+    store: &Store,
+    digest: Digest,
+    synthetic: SyntheticRehearsal<'_>,
+) -> Result<PolicyWarnings, Problem> {
+    let slot = synthetic.slot;
+    let policy = synthetic.policy;
+    let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
+
+    let round = last_round(group, store, digest).map_err(store_failed)?;
+    let past_rounds = Some(round.is_some().into());
+    let concern = round.as_ref().and_then(|round| round.run(policy));
+    // The synthetic rehearsal says more about a fault.
+    let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
+
+    let mut warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
+    warnings.extend(concern.iter().map(ToString::to_string));
+    if slot == Slot::Reward {
+        warnings.extend(fee_change(group, round, digest, policy).map(|change| change.to_string()));
+    }
+    warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
+
+    let rehearsed =
+        Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None };
+    Ok(PolicyWarnings { warnings, rehearsed: Some(rehearsed) })
 }
 
 /// What a reward policy would do to the fee for records.
@@ -134,11 +147,7 @@ fn of_signing(
     policy: &PreparedPolicy,
     config: &str,
 ) -> Result<PolicyWarnings, StoreError> {
-    let result = |warnings, records| PolicyWarnings {
-        warnings,
-        rehearsed: Some(Rehearsed { records: Some(records), ..Rehearsed::default() }),
-    };
-    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(result(Vec::new(), 0)) };
+    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(signing_result(Vec::new(), 0)) };
 
     let mut records = Vec::new();
     for batch in batches {
@@ -150,13 +159,17 @@ fn of_signing(
     let rehearsal = group.read(|state| SigningRehearsal::gather(state, records));
     let started = Instant::now();
     let mut tried = 0;
-    let after_record = || {
+    let concerns = rehearsal.run(policy, config, || {
         tried += 1;
         started.elapsed() < REHEARSAL_TIME
-    };
+    });
 
-    let concerns = rehearsal.run(policy, config, after_record);
-    Ok(result(concerns.iter().map(ToString::to_string).collect(), tried))
+    Ok(signing_result(concerns.iter().map(ToString::to_string).collect(), tried))
+}
+
+fn signing_result(warnings: Vec<String>, tried_records: u64) -> PolicyWarnings {
+    let rehearsed = Rehearsed { records: Some(tried_records), ..Rehearsed::default() };
+    PolicyWarnings { warnings, rehearsed: Some(rehearsed) }
 }
 
 /// `None` if there is nothing to try, as before the first round.

@@ -45,8 +45,9 @@ pub(super) fn causes(record: &RoundRecord, ownerless: &Ownerless) -> Vec<Option<
         }
     }
 
-    let cause = |(member, presence): (&MemberNumber, &u8)| {
-        if ownerless.0.contains(member) {
+    let mut causes = Vec::with_capacity(record.members.len());
+    for (member, presence) in record.members.iter().zip(&record.presence) {
+        let cause = if ownerless.0.contains(member) {
             Some("no_owner")
         } else if let Some(name) = exceptions.get(member) {
             Some(*name)
@@ -54,7 +55,8 @@ pub(super) fn causes(record: &RoundRecord, ownerless: &Ownerless) -> Vec<Option<
             Some("suspect_round")
         } else {
             None
-        }
-    };
-    record.members.iter().zip(&record.presence).map(cause).collect()
+        };
+        causes.push(cause);
+    }
+    causes
 }

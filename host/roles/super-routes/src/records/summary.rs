@@ -7,12 +7,14 @@ use api::problem::Problem;
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::records::certificate::Verdict;
+use kernel::records::order::Batch;
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;
+use supernode::group::Group;
 use utoipa::ToSchema;
 
 use crate::App;
-use crate::response::ReadResponse;
+use crate::response::{Freshness, ReadResponse};
 
 /// Maximum number of reasons in a summary.
 const MAX_LISTED: usize = 100;
@@ -52,37 +54,47 @@ pub async fn record_summary(
 ) -> Result<ReadResponse<RecordSummary>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let group = app.part.group.clone();
+    app.capacity.lists.run(app.capacity_timeout(), move || summarize(&group, freshness)).await
+}
 
-    let read = move || {
-        let now_ms = group.now_ms();
-        let copy_batches = |state: &Cluster| {
-            let sealed = state.batches.values().rev().filter(|batch| batch.sealed.is_some());
-            let waiting = state.contents.values().map(|contents| contents.records.len() as u64).sum();
-            let batches: Vec<_> = sealed.take(BATCHES).map(Arc::clone).collect();
-            (batches, RecordSummary { waiting, ..RecordSummary::default() })
-        };
-        let (batches, mut response) = group.read(|state| freshness.read(state, copy_batches)).split();
-        let summary = &mut response.body;
+fn summarize(group: &Group, freshness: Freshness) -> ReadResponse<RecordSummary> {
+    let now_ms = group.now_ms();
+    let (batches, mut response) = group.read(|state| freshness.read(state, copy_batches)).split();
 
-        let covered_ms = batches.get(BATCHES - 1).map(|oldest| now_ms.saturating_sub(oldest.ordered_ms));
-        let period_ms = covered_ms.unwrap_or(RATE_MS).clamp(1, RATE_MS);
-        let recent = batches.iter().filter(|batch| now_ms.saturating_sub(batch.ordered_ms) < period_ms);
-        let sealed: u32 = recent.map(|batch| batch.count).sum();
-        summary.sealed_per_second = f64::from(sealed) * 1_000.0 / period_ms as f64;
+    response.body.sealed_per_second = sealed_per_second(&batches, now_ms);
+    count_refusals(&mut response.body, &batches);
+    response
+}
 
-        let mut reasons = BTreeMap::<String, u64>::new();
-        for verdict in batches.iter().filter_map(|batch| batch.sealed.as_ref()).flat_map(|seal| seal.verdicts()) {
-            summary.examined += 1;
-            if let Verdict::Refused(reason) = verdict {
-                *reasons.entry(reason).or_default() += 1;
-            }
+/// The latest sealed batches, newest first, and a summary that has only `waiting`.
+fn copy_batches(state: &Cluster) -> (Vec<Arc<Batch>>, RecordSummary) {
+    let sealed = state.batches.values().rev().filter(|batch| batch.sealed.is_some());
+    let batches = sealed.take(BATCHES).map(Arc::clone).collect();
+
+    let waiting = state.contents.values().map(|contents| contents.records.len() as u64).sum();
+    (batches, RecordSummary { waiting, ..RecordSummary::default() })
+}
+
+fn sealed_per_second(batches: &[Arc<Batch>], now_ms: u64) -> f64 {
+    let covered_ms = batches.get(BATCHES - 1).map(|oldest| now_ms.saturating_sub(oldest.ordered_ms));
+    let period_ms = covered_ms.unwrap_or(RATE_MS).clamp(1, RATE_MS);
+
+    let recent = batches.iter().filter(|batch| now_ms.saturating_sub(batch.ordered_ms) < period_ms);
+    let sealed: u32 = recent.map(|batch| batch.count).sum();
+    f64::from(sealed) * 1_000.0 / period_ms as f64
+}
+
+/// Sets `examined` and `refusals`.
+fn count_refusals(summary: &mut RecordSummary, batches: &[Arc<Batch>]) {
+    let mut reasons = BTreeMap::<String, u64>::new();
+    for verdict in batches.iter().filter_map(|batch| batch.sealed.as_ref()).flat_map(|seal| seal.verdicts()) {
+        summary.examined += 1;
+        if let Verdict::Refused(reason) = verdict {
+            *reasons.entry(reason).or_default() += 1;
         }
+    }
 
-        summary.refusals = reasons.into_iter().map(|(reason, records)| RefusalCount { reason, records }).collect();
-        summary.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.records));
-        summary.refusals.truncate(MAX_LISTED);
-        response
-    };
-
-    app.capacity.lists.run(app.capacity_timeout(), read).await
+    summary.refusals = reasons.into_iter().map(|(reason, records)| RefusalCount { reason, records }).collect();
+    summary.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.records));
+    summary.refusals.truncate(MAX_LISTED);
 }

@@ -1,5 +1,7 @@
 //! The present set of validators, and evidence against a validator.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use api::envelope::from_base64;
 use api::problem::{Code, Problem};
 use api::request::{AddValidator, Reason, RetryBody};
@@ -41,7 +43,6 @@ pub async fn validators(
     let freshness = app.await_freshness(query.level()).await?;
     let read = app.read(freshness, move |state| {
         let copies = count_copies(state);
-        let lost = copies.lost();
         let set = &state.validators.set;
         let counters = &state.meta.records;
 
@@ -51,42 +52,58 @@ pub async fn validators(
             tolerates: set.len() - state.quorum(),
             validators: set
                 .iter()
-                .map(|validator| (validator, copies.counts_of(&validator.node)))
-                .map(|(validator, counts)| ValidatorView {
-                    node: validator.node.to_string(),
-                    name: api::view::non_empty(&validator.name),
-                    address: validator.address.clone(),
-                    connected: streams.contains(&validator.node),
-                    connected_to_leader: at_leader.as_ref().map(|streams| streams.contains(&validator.node)),
-                    records_stored: counts.map(|counts| counts.stored),
-                    records_missing: counts.map(|counts| counts.missing),
-                })
+                .map(|validator| validator_view(validator, &copies, &streams, at_leader.as_ref()))
                 .collect(),
             last_sequence: counters.sequence,
             signed: counters.signed,
             refused: counters.refused,
             pending_batches: state.record_index.pending.len(),
             stuck,
-            unsealed: unsealed
-                .into_iter()
-                .map(|(batch, CollectorFailure { collector, reason })| UnsealedView {
-                    batch,
-                    collector: collector.to_string(),
-                    reason,
-                })
-                .collect(),
-            copies: Some(CopiesView {
-                sealed: copies.sealed(),
-                wanted: copies.wanted(),
-                scarce: copies.scarce().len(),
-                lost: lost.len(),
-                lost_ranges: RecordRange::all_of(&lost),
-            }),
+            unsealed: unsealed_views(unsealed),
+            copies: Some(copies_view(&copies)),
         };
         (Some(state.validators_tag()), view)
     });
 
     Ok(Tagged::uncached(read.await?))
+}
+
+/// `at_this_super` and `at_leader` are the validators that are connected there.
+fn validator_view(
+    validator: &Validator,
+    copies: &Copies,
+    at_this_super: &BTreeSet<NodeId>,
+    at_leader: Option<&BTreeSet<NodeId>>,
+) -> ValidatorView {
+    let counts = copies.counts_of(&validator.node);
+    ValidatorView {
+        node: validator.node.to_string(),
+        name: api::view::non_empty(&validator.name),
+        address: validator.address.clone(),
+        connected: at_this_super.contains(&validator.node),
+        connected_to_leader: at_leader.map(|streams| streams.contains(&validator.node)),
+        records_stored: counts.map(|counts| counts.stored),
+        records_missing: counts.map(|counts| counts.missing),
+    }
+}
+
+fn unsealed_views(failures: BTreeMap<u64, CollectorFailure>) -> Vec<UnsealedView> {
+    let mut views = Vec::new();
+    for (batch, CollectorFailure { collector, reason }) in failures {
+        views.push(UnsealedView { batch, collector: collector.to_string(), reason });
+    }
+    views
+}
+
+fn copies_view(copies: &Copies) -> CopiesView {
+    let lost = copies.lost();
+    CopiesView {
+        sealed: copies.sealed(),
+        wanted: copies.wanted(),
+        scarce: copies.scarce().len(),
+        lost: lost.len(),
+        lost_ranges: RecordRange::all_of(&lost),
+    }
 }
 
 /// Adds a validator to the set, or changes the name or address of an existing one.
@@ -226,6 +243,17 @@ pub struct AttestedBody {
     pub signature: String,
 }
 
+impl AttestedBody {
+    /// `field` is the name by which errors refer to this attestation.
+    fn decode(&self, field: &str) -> Result<SignedAttestation, Problem> {
+        let wrong = |what: &str| Problem::new(Code::BadJson, format!("{field}.{what}"));
+        let payload = from_base64(&self.payload).ok_or_else(|| wrong("payload: not valid base64"))?;
+        let signature = from_base64(&self.signature).and_then(|bytes| bytes.try_into().ok());
+        let signature: [u8; 64] = signature.ok_or_else(|| wrong("signature: expected 64 bytes in base64"))?;
+        Ok(SignedAttestation { payload, signature: kernel::Signature(signature) })
+    }
+}
+
 /// Reports equivocation: a validator signed two roots for the same batch and attempt.
 ///
 /// Any client can report it. The validator is removed from the set.
@@ -239,18 +267,10 @@ pub async fn evidence(
     Body(body): Body<EvidenceBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let group = &app.part.group;
-    let attested = |field: &str, body: &AttestedBody| {
-        let wrong = |what: &str| Problem::new(Code::BadJson, format!("{field}.{what}"));
-        let payload = from_base64(&body.payload).ok_or_else(|| wrong("payload: not valid base64"))?;
-        let signature = from_base64(&body.signature).and_then(|bytes| bytes.try_into().ok());
-        let signature: [u8; 64] = signature.ok_or_else(|| wrong("signature: expected 64 bytes in base64"))?;
-        Ok::<_, Problem>(SignedAttestation { payload, signature: kernel::Signature(signature) })
-    };
-
     let evidence = Evidence {
         validator: parse_id("validator", &body.validator)?,
-        first: attested("one", &body.one)?,
-        second: attested("other", &body.other)?,
+        first: body.one.decode("one")?,
+        second: body.other.decode("other")?,
         now_ms: group.now_ms(),
     };
 

@@ -102,8 +102,8 @@ impl DailyPresence {
             Ok::<_, Problem>((member.profile.number, expected_rounds(&node, member, state)))
         });
         let (number, expected) = member.await?.body?;
-        let read_store = move |store: &Store| store.member_presence_days(number, &expected);
-        app.history(freshness, read_store, Self::finish(app)).await
+
+        app.history(freshness, move |store| store.member_presence_days(number, &expected), Self::finish(app)).await
     }
 }
 

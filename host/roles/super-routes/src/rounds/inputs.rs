@@ -1,6 +1,8 @@
 //! The input of a policy in a settled round, rebuilt from history and checked against the digest in the settlement.
 //! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
 
+use std::sync::Arc;
+
 use api::problem::{Code, Problem};
 use api::view::{
     FaultSaid, InputRow, InputsView, JudgedView, MemberChecks, PaidView, RowAnswer, TariffView, non_empty,
@@ -90,20 +92,38 @@ pub async fn round_component(
     let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
     require_round_slot(slot)?;
 
-    let read = move |store: &Store| {
-        let Some(record) = store.round(round)? else { return Ok(None) };
-        let Some(policy) = record.slot_record(slot).and_then(|part| part.policy) else { return Ok(Some(None)) };
-        let Some(row) = store.past_policy(policy)? else { return Ok(Some(None)) };
-        Ok(Some(store.past_component(row.component)?))
-    };
-    let of_round =
-        move |found: Option<_>, state: &Cluster| found.ok_or_else(|| unknown_round(round, state.meta.settled));
+    let read = app.history(
+        Freshness::LOCAL,
+        move |store| find_component(store, round, slot),
+        move |lookup, state| match lookup {
+            ComponentLookup::Found(bytes) => Ok(bytes),
+            ComponentLookup::NotStored => Err(no_component(round, slot)),
+            ComponentLookup::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+        },
+    );
+    let component = read.await?.body?;
+    Ok(component.to_vec())
+}
 
-    let component = app.history(Freshness::LOCAL, read, of_round).await?.body?;
-    component.map(|bytes| bytes.to_vec()).ok_or_else(|| {
-        Problem::new(Code::InputsUnknown, format!("no component of a {slot} policy is stored for round {round}"))
-            .hint("try a later round")
-    })
+enum ComponentLookup {
+    Found(Arc<[u8]>),
+    NotStored,
+    UnknownRound,
+}
+
+fn find_component(store: &Store, round: RoundId, slot: Slot) -> Result<ComponentLookup, StoreError> {
+    let Some(record) = store.round(round)? else { return Ok(ComponentLookup::UnknownRound) };
+    let Some(policy) = record.slot_record(slot).and_then(|part| part.policy) else {
+        return Ok(ComponentLookup::NotStored);
+    };
+    let Some(row) = store.past_policy(policy)? else { return Ok(ComponentLookup::NotStored) };
+    let Some(bytes) = store.past_component(row.component)? else { return Ok(ComponentLookup::NotStored) };
+    Ok(ComponentLookup::Found(bytes))
+}
+
+fn no_component(round: RoundId, slot: Slot) -> Problem {
+    Problem::new(Code::InputsUnknown, format!("no component of a {slot} policy is stored for round {round}"))
+        .hint("try a later round")
 }
 
 /// Returns the input and answer of a slot's policy in a round, for each member.
@@ -127,19 +147,19 @@ pub async fn inputs(
     };
 
     let group = app.part.group.clone();
-    let read_store = move |store: &Store| {
-        let nodes = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
-        rebuild(store, round, slot, nodes.as_deref(), query.skip)
-    };
-
-    let view =
-        app.history(app.await_freshness(query.read.unwrap_or_default()).await?, read_store, move |result, state| {
-            match result {
-                RebuildResult::Inputs(view) => Ok(*view),
-                RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
-                RebuildResult::Problem(problem) => Err(problem),
-            }
-        });
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    let view = app.history(
+        freshness,
+        move |store| {
+            let keys = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
+            rebuild(store, round, slot, keys.as_deref(), query.skip)
+        },
+        move |result, state| match result {
+            RebuildResult::Inputs(view) => Ok(*view),
+            RebuildResult::UnknownRound => Err(unknown_round(round, state.meta.settled)),
+            RebuildResult::Problem(problem) => Err(problem),
+        },
+    );
     view.await?.transpose()
 }
 
@@ -155,9 +175,14 @@ async fn find_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
 fn keys_in_round(group: &Group, store: &Store, round: RoundId, nodes: Vec<NodeId>) -> Result<Vec<NodeId>, StoreError> {
     let Some(record) = store.round(round)? else { return Ok(nodes) };
     let former = store.former_keys_at(record.index)?;
+
     Ok(group.read(|state| {
-        let former_key = |node: &NodeId| former.get(&state.members.get(node)?.profile.number).copied();
-        nodes.iter().map(|node| former_key(node).unwrap_or(*node)).collect()
+        let mut keys = Vec::new();
+        for node in &nodes {
+            let former_key = state.members.get(node).and_then(|member| former.get(&member.profile.number));
+            keys.push(*former_key.unwrap_or(node));
+        }
+        keys
     }))
 }
 
@@ -206,29 +231,51 @@ fn rebuild(
     };
 
     let queue: Vec<NodeId> = state.queued().map(|(node, _)| *node).collect();
-    let mut positions: Vec<usize> = match nodes {
-        None => (0..queue.len()).collect(),
-        Some(nodes) => (0..queue.len()).filter(|at| queue.get(*at).is_some_and(|node| nodes.contains(node))).collect(),
+    let positions = match select_positions(round, &queue, nodes, skip, members_that_fit(&settle, row)) {
+        Ok(positions) => positions,
+        Err(problem) => return Ok(RebuildResult::Problem(problem)),
     };
-    if let Some(missing) = nodes.and_then(|nodes| nodes.iter().find(|node| !queue.contains(node))) {
-        let detail = format!("{missing} was not in the queue in round {round}");
-        return Ok(RebuildResult::Problem(Problem::new(Code::UnknownNode, detail).hint("name members of that round")));
-    }
-
-    let checking_seats = settle.report.checks.as_ref().map_or(0, |checks| checks.seats.len());
-    let max_members =
-        MAX_BYTES / (ROW_BYTES + 4 * row.description.memory_bytes as usize + checking_seats * CHECK_BYTES);
-    if let Some(skip) = skip {
-        positions = positions.into_iter().skip(skip as usize).take(max_members.min(MAX_MEMBERS)).collect();
-    }
-    if positions.len() > max_members {
-        return Ok(RebuildResult::Problem(too_many(positions.len(), max_members)));
-    }
 
     let fault = part.fault.as_ref();
     let call =
         RebuiltCall { state: &state, settle: &settle, digest, row, inputs: &inputs, input, fault, queue: &queue };
     Ok(RebuildResult::Inputs(Box::new(call.view(&positions))))
+}
+
+/// The number of members that fit into a response, by the estimated bytes of each.
+fn members_that_fit(settle: &Settle, row: &PolicyRow) -> usize {
+    let checking_seats = settle.report.checks.as_ref().map_or(0, |checks| checks.seats.len());
+    let member_bytes = ROW_BYTES + 4 * row.description.memory_bytes as usize + checking_seats * CHECK_BYTES;
+    MAX_BYTES / member_bytes
+}
+
+/// The positions in the queue of the members that the response shows.
+fn select_positions(
+    round: RoundId,
+    queue: &[NodeId],
+    nodes: Option<&[NodeId]>,
+    skip: Option<u32>,
+    max_members: usize,
+) -> Result<Vec<usize>, Problem> {
+    if let Some(missing) = nodes.and_then(|nodes| nodes.iter().find(|node| !queue.contains(node))) {
+        let detail = format!("{missing} was not in the queue in round {round}");
+        return Err(Problem::new(Code::UnknownNode, detail).hint("name members of that round"));
+    }
+
+    let mut positions = Vec::new();
+    for (at, node) in queue.iter().enumerate() {
+        if nodes.is_none_or(|nodes| nodes.contains(node)) {
+            positions.push(at);
+        }
+    }
+
+    if let Some(skip) = skip {
+        positions = positions.into_iter().skip(skip as usize).take(max_members.min(MAX_MEMBERS)).collect();
+    }
+    if positions.len() > max_members {
+        return Err(too_many(positions.len(), max_members));
+    }
+    Ok(positions)
 }
 
 fn not_called(slot: Slot, round: RoundId, part: Option<&SlotRecord>, suspect: bool) -> Problem {
@@ -298,55 +345,55 @@ impl RebuiltCall<'_> {
     }
 
     fn member(&self, at: usize, after: Option<&Vec<u8>>) -> InputRow {
-        fn of<T: Copy + Default>(column: &[T], at: usize) -> T {
-            column.get(at).copied().unwrap_or_default()
-        }
-
-        let m = &self.inputs.members;
-        let bytes = self.row.description.memory_bytes as usize;
+        let members = &self.inputs.members;
         let node = self.queue.get(at).copied().unwrap_or(NodeId([0; 32]));
         let name = self.state.members.get(&node).map(|member| member.profile.name.clone());
-        let memory = |of: &[u8]| hex(of.get(at * bytes..(at + 1) * bytes).unwrap_or_default()).to_string();
-
-        let answer = match (&self.settle.ban.answer, &self.settle.reward.answer, self.inputs.slot) {
-            (Answer::Columns(columns), _, Slot::Ban) => Some(RowAnswer::Judged(JudgedView {
-                standing: of(&columns.standing, at),
-                strikes: of(&columns.strikes, at),
-                until: of(&columns.until, at),
-                reason: of(&columns.reasons, at),
-            })),
-            (_, Answer::Columns(columns), Slot::Reward) => {
-                Some(RowAnswer::Paid(PaidView { points: of(&columns.points, at), reason: of(&columns.reasons, at) }))
-            }
-            _ => None,
-        };
+        let checks = self.settle.report.checks.as_ref();
 
         InputRow {
             node: node.to_string(),
             name: name.unwrap_or_default(),
-            presence: of(&m.presence, at),
-            facts: of(&m.facts, at),
-            rtt_us: of(&m.rtt_us, at),
-            observers: of(&m.observers, at),
-            age: of(&m.age, at),
-            standing: of(&m.standing, at),
-            strikes: of(&m.strikes, at),
-            earned: of(&m.earned, at),
-            data: of(&m.data, at),
-            class: of(&m.class, at),
-            group: of(&m.group, at),
-            flags: of(&m.flags, at),
-            memory: memory(&self.inputs.memory),
-            extra: m.extra.iter().map(|column| of(&column.values, at)).collect(),
-            checks: self
-                .settle
-                .report
-                .checks
-                .as_ref()
-                .map(|checks| MemberChecks::at(self.settle.round, checks, at, self.state)),
-            answer,
-            memory_after: after.map(|after| memory(after)),
+            presence: cell(&members.presence, at),
+            facts: cell(&members.facts, at),
+            rtt_us: cell(&members.rtt_us, at),
+            observers: cell(&members.observers, at),
+            age: cell(&members.age, at),
+            standing: cell(&members.standing, at),
+            strikes: cell(&members.strikes, at),
+            earned: cell(&members.earned, at),
+            data: cell(&members.data, at),
+            class: cell(&members.class, at),
+            group: cell(&members.group, at),
+            flags: cell(&members.flags, at),
+            memory: self.member_memory(&self.inputs.memory, at),
+            extra: members.extra.iter().map(|column| cell(&column.values, at)).collect(),
+            checks: checks.map(|checks| MemberChecks::at(self.settle.round, checks, at, self.state)),
+            answer: self.answer(at),
+            memory_after: after.map(|after| self.member_memory(after, at)),
         }
+    }
+
+    fn answer(&self, at: usize) -> Option<RowAnswer> {
+        match (&self.settle.ban.answer, &self.settle.reward.answer, self.inputs.slot) {
+            (Answer::Columns(columns), _, Slot::Ban) => Some(RowAnswer::Judged(JudgedView {
+                standing: cell(&columns.standing, at),
+                strikes: cell(&columns.strikes, at),
+                until: cell(&columns.until, at),
+                reason: cell(&columns.reasons, at),
+            })),
+            (_, Answer::Columns(columns), Slot::Reward) => Some(RowAnswer::Paid(PaidView {
+                points: cell(&columns.points, at),
+                reason: cell(&columns.reasons, at),
+            })),
+            _ => None,
+        }
+    }
+
+    /// One member's part of the policy's memory, in hex.
+    fn member_memory(&self, memory: &[u8], at: usize) -> String {
+        let bytes = self.row.description.memory_bytes as usize;
+        let part = memory.get(at * bytes..(at + 1) * bytes).unwrap_or_default();
+        hex(part).to_string()
     }
 
     /// The policy's memory after the call. The settlement contains only the difference.
@@ -366,6 +413,11 @@ impl RebuiltCall<'_> {
         let change = inflate_delta(delta, self.inputs.memory.len())?;
         Some(self.inputs.memory.iter().zip(change).map(|(before, change)| before ^ change).collect())
     }
+}
+
+/// One member's value in a column, or the default if the column is too short.
+fn cell<T: Copy + Default>(column: &[T], at: usize) -> T {
+    column.get(at).copied().unwrap_or_default()
 }
 
 fn fault_view(fault: &Fault) -> FaultSaid {

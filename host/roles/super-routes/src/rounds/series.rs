@@ -1,16 +1,19 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
+use std::collections::BTreeMap;
+
 use api::problem::{Code, Problem};
 use api::view::{Conditions, HistoryLinks, NodeCounts};
 use axum::extract::State;
 use kernel::policies::decide::Slot;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
-use kernel::{NodeId, RoundId, RoundRecord};
+use kernel::{MemberNumber, NodeId, RoundId, RoundRecord};
 use rest::input::{QueryParams, ReadLevel};
 use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
-use store::{Seek, Store, StoreError};
+use store::{Page, Seek, Since, Store, StoreError};
+use supernode::group::Group;
 use supernode::round_keys::PositionFinder;
 use utoipa::{IntoParams, ToSchema};
 
@@ -124,7 +127,6 @@ pub struct RoundBucket {
 impl RoundBucket {
     fn add(&mut self, record: &RoundRecord) {
         let (up, down, unknown) = record.counts;
-        let fuel = |slot| record.slots.iter().find(|part| part.slot == slot).map_or(0, |part| part.fuel);
 
         self.round = record.round.0;
         self.time_ms = record.now_ms;
@@ -142,9 +144,13 @@ impl RoundBucket {
         self.nodes.add_round(record);
 
         self.issued = self.issued.saturating_add(record.issued.0);
-        self.reward_fuel = self.reward_fuel.saturating_add(fuel(Slot::Reward));
-        self.ban_fuel = self.ban_fuel.saturating_add(fuel(Slot::Ban));
+        self.reward_fuel = self.reward_fuel.saturating_add(fuel_of(record, Slot::Reward));
+        self.ban_fuel = self.ban_fuel.saturating_add(fuel_of(record, Slot::Ban));
     }
+}
+
+fn fuel_of(record: &RoundRecord, slot: Slot) -> u64 {
+    record.slots.iter().find(|part| part.slot == slot).map_or(0, |part| part.fuel)
 }
 
 /// Returns presence, points and fuel of the latest rounds, summed in buckets.
@@ -154,13 +160,14 @@ pub async fn round_series(
     QueryParams(query): QueryParams<SeriesQuery>,
 ) -> Result<ReadResponse<RoundSeries>, Problem> {
     let window = query.window()?;
-    let read_store = move |store: &Store| {
-        let mut buckets = std::collections::BTreeMap::<u64, RoundBucket>::new();
-        window.read(store, |bucket, record| buckets.entry(bucket).or_default().add(&record))?;
-        Ok(buckets.into_values().collect())
-    };
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    app.history(freshness, read_store, |buckets, _| RoundSeries { buckets }).await
+    app.history(freshness, move |store| read_buckets(store, window), |buckets, _| RoundSeries { buckets }).await
+}
+
+fn read_buckets(store: &Store, window: Window) -> Result<Vec<RoundBucket>, StoreError> {
+    let mut buckets = BTreeMap::<u64, RoundBucket>::new();
+    window.read(store, |bucket, record| buckets.entry(bucket).or_default().add(&record))?;
+    Ok(buckets.into_values().collect())
 }
 
 /// A page of the rounds of one member.
@@ -224,41 +231,76 @@ pub async fn node_rounds(
     let number = number.await?.body?;
 
     let group = app.part.group.clone();
-    let read_store = move |store: &Store| {
+    app.history(
+        freshness,
+        move |store| MemberHistory::read(&group, store, number, seek, limit),
+        move |history, state| NodeRounds {
+            rounds: history.rounds,
+            links: history_links(&history.page, seek.as_ref(), history.since, state),
+        },
+    )
+    .await
+}
+
+/// A page of a member's rounds, with what its links need.
+struct MemberHistory {
+    rounds: Vec<NodeRound>,
+    page: Page<RoundRecord, RoundId>,
+    since: Option<Since>,
+}
+
+impl MemberHistory {
+    fn read(
+        group: &Group,
+        store: &Store,
+        number: MemberNumber,
+        seek: Option<Seek<RoundId>>,
+        limit: usize,
+    ) -> Result<Self, StoreError> {
         let page = store.rounds(seek, limit)?;
+
         let mut positions = PositionFinder::new(number);
         let mut rounds = Vec::new();
         for head in &page.items {
             // History may have deleted the round meanwhile.
             let Some(record) = store.round_of_members(head.round, &[number])? else { continue };
-            let at = record.members.binary_search(&number).ok();
-            let facts = record.facts_of(number);
-
-            let position = if at.is_some() { positions.find(&group, store, &record)? } else { None };
-            let measured = position.map(|position| store.measurements(record.index, position)).transpose()?.flatten();
-            let check = measured.and_then(|measured| measured.check);
-
-            rounds.push(NodeRound {
-                round: record.round.0,
-                time_ms: record.now_ms,
-                suspect: record.guard_result.is_suspect(),
-                queued: at.is_some(),
-                condition: facts.map_or(Condition::Out, |facts| facts.condition).name(),
-                observation: facts.map(|facts| facts.observation.name()),
-                presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
-                failed_check: record.has_failed_check(number),
-                points: at.and_then(|at| record.points.get(at).copied()),
-                rtt_us: measured.and_then(|measured| measured.rtt_us),
-                check_outcome: check.map(|check| check.verdict.outcome.name()),
-                check_duration_us: check.map(|check| check.duration_us).filter(|us| *us > 0),
-            });
+            rounds.push(read_node_round(group, store, &record, number, &mut positions)?);
         }
-        Ok((rounds, page, store.rounds_since()?))
-    };
 
-    app.history(freshness, read_store, move |(rounds, page, since), state| NodeRounds {
-        rounds,
-        links: history_links(&page, seek.as_ref(), since, state),
+        let since = store.rounds_since()?;
+        Ok(Self { rounds, page, since })
+    }
+}
+
+fn read_node_round(
+    group: &Group,
+    store: &Store,
+    record: &RoundRecord,
+    number: MemberNumber,
+    positions: &mut PositionFinder,
+) -> Result<NodeRound, StoreError> {
+    let at = record.members.binary_search(&number).ok();
+    let facts = record.facts_of(number);
+
+    let position = if at.is_some() { positions.find(group, store, record)? } else { None };
+    let measured = match position {
+        Some(position) => store.measurements(record.index, position)?,
+        None => None,
+    };
+    let check = measured.and_then(|measured| measured.check);
+
+    Ok(NodeRound {
+        round: record.round.0,
+        time_ms: record.now_ms,
+        suspect: record.guard_result.is_suspect(),
+        queued: at.is_some(),
+        condition: facts.map_or(Condition::Out, |facts| facts.condition).name(),
+        observation: facts.map(|facts| facts.observation.name()),
+        presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
+        failed_check: record.has_failed_check(number),
+        points: at.and_then(|at| record.points.get(at).copied()),
+        rtt_us: measured.and_then(|measured| measured.rtt_us),
+        check_outcome: check.map(|check| check.verdict.outcome.name()),
+        check_duration_us: check.map(|check| check.duration_us).filter(|us| *us > 0),
     })
-    .await
 }

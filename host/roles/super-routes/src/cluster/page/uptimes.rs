@@ -7,11 +7,10 @@ use api::problem::Problem;
 use api::view::Percent;
 use axum::extract::State;
 use kernel::members::Member;
-use kernel::round::facts::ConditionCounts;
 use kernel::{MemberNumber, NodeId, RoundId, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;
-use store::{PRESENCE_DAYS, Store};
+use store::{PRESENCE_DAYS, Store, StoreError};
 use utoipa::ToSchema;
 
 use crate::App;
@@ -43,11 +42,18 @@ impl Members {
         }
     }
 
-    fn uptimes(&self, totals: &BTreeMap<MemberNumber, ConditionCounts>) -> PageUptimes {
-        let uptimes = totals.iter().filter_map(|(number, sums)| {
-            Some((self.keys.get(number)?.to_string(), Percent::of_share(sums.up, sums.counted())?))
-        });
-        PageUptimes { uptimes: uptimes.collect() }
+    fn read_uptimes(&self, store: &Store, first_day: u64) -> Result<PageUptimes, StoreError> {
+        let totals = store.member_presence_totals(&self.expected, first_day)?;
+
+        let mut uptimes = BTreeMap::new();
+        for (number, sums) in &totals {
+            if let Some(key) = self.keys.get(number)
+                && let Some(percent) = Percent::of_share(sums.up, sums.counted())
+            {
+                uptimes.insert(key.to_string(), percent);
+            }
+        }
+        Ok(PageUptimes { uptimes })
     }
 }
 
@@ -62,12 +68,11 @@ pub async fn page_uptimes(
 }
 
 async fn read(app: &App, freshness: Freshness) -> Result<ReadResponse<PageUptimes>, Problem> {
-    let with_time = |members: Members, state: &Cluster| (members, state.meta.stamp_ms);
-    let (members, stamp_ms) = app.fold_members(freshness, Members::default(), Members::add, with_time).await?.body;
+    let folded =
+        app.fold_members(freshness, Members::default(), Members::add, |members, state| (members, state.meta.stamp_ms));
+    let (members, stamp_ms) = folded.await?.body;
+
     let today = app.part.group.now_ms().max(stamp_ms) / DAY_MS;
     let first_day = today.saturating_sub(PRESENCE_DAYS - 1);
-    let read_store = move |store: &Store| {
-        store.member_presence_totals(&members.expected, first_day).map(|totals| members.uptimes(&totals))
-    };
-    app.history(freshness, read_store, |uptimes, _| uptimes).await
+    app.history(freshness, move |store| members.read_uptimes(store, first_day), |uptimes, _| uptimes).await
 }

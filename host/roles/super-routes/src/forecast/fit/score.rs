@@ -13,6 +13,19 @@ pub(super) fn log_loss(chance: u32, went_down: bool) -> f64 {
     -(f64::from(of_outcome.max(1)) / f64::from(MILLION)).ln()
 }
 
+/// A share in percent, with four decimals; `None` unless `all` is positive.
+fn percent(part: f64, all: f64) -> Option<f64> {
+    (all > 0.0).then(|| (part / all * 1e6).round() / 1e4)
+}
+
+/// A forecast for one member and one horizon, with its outcome.
+#[derive(Clone, Copy)]
+struct Forecast {
+    /// The chance of going down.
+    millionths: u32,
+    went_down: bool,
+}
+
 #[derive(Clone, Copy, Default)]
 struct Sums {
     forecasts: f64,
@@ -26,8 +39,8 @@ struct Sums {
 
 impl Sums {
     /// Adds the chances and outcomes of one hour.
-    fn add_hour(&mut self, mut forecasts: Vec<(u32, bool)>) {
-        for &(millionths, went_down) in &forecasts {
+    fn add_hour(&mut self, mut forecasts: Vec<Forecast>) {
+        for &Forecast { millionths, went_down } in &forecasts {
             let chance = f64::from(millionths) / f64::from(MILLION);
             let outcome = f64::from(went_down);
             self.forecasts += 1.0;
@@ -39,14 +52,13 @@ impl Sums {
 
         let top = forecasts.len().div_ceil(100);
         if let Some(last) = top.checked_sub(1) {
-            forecasts.select_nth_unstable_by_key(last, |(chance, _)| Reverse(*chance));
+            forecasts.select_nth_unstable_by_key(last, |forecast| Reverse(forecast.millionths));
             self.top += top as f64;
-            self.top_failures += forecasts.iter().take(top).filter(|(_, went_down)| *went_down).count() as f64;
+            self.top_failures += forecasts.iter().take(top).filter(|forecast| forecast.went_down).count() as f64;
         }
     }
 
     fn score(self, hours: u32) -> HorizonScore {
-        let percent = |part: f64, all: f64| (all > 0.0).then(|| (part / all * 1e6).round() / 1e4);
         let errors_of_constant = self.failures * (1.0 - self.failures / self.forecasts.max(1.0));
 
         HorizonScore {
@@ -73,14 +85,19 @@ impl Scorer {
     }
 
     pub(super) fn add_hour(&mut self, cases: &[Case]) {
-        let mut columns: [Vec<(u32, bool)>; 3] = Default::default();
+        let mut columns: [Vec<Forecast>; 3] = Default::default();
         for case in cases {
             let forecasts = case.rate.chances(self.prior).into_iter().zip(case.went_down);
-            for (column, (chance, went_down)) in columns.iter_mut().zip(forecasts) {
-                column.extend(went_down.map(|went_down| (chance, went_down)));
+            for (column, (millionths, went_down)) in columns.iter_mut().zip(forecasts) {
+                if let Some(went_down) = went_down {
+                    column.push(Forecast { millionths, went_down });
+                }
             }
         }
-        self.horizons.iter_mut().zip(columns).for_each(|(sums, column)| sums.add_hour(column));
+
+        for (sums, column) in self.horizons.iter_mut().zip(columns) {
+            sums.add_hour(column);
+        }
     }
 
     /// The scores; `None` without any forecast.

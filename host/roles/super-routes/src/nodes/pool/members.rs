@@ -26,12 +26,9 @@ pub struct Filter {
 impl Filter {
     /// Tests all conditions but the family, which depends on the checks.
     fn has(&self, member: &Candidate) -> bool {
-        let has_label = |filter: &LabelFilter| {
-            member.labels.iter().any(|(key, value)| *key == filter.key && filter.matches_value(value))
-        };
         self.class.is_none_or(|class| class == member.class)
             && (self.list.is_none() || self.list == member.list)
-            && self.labels.0.iter().all(has_label)
+            && self.labels.0.iter().all(|filter| member.has_label(filter))
     }
 }
 
@@ -82,8 +79,7 @@ impl Members {
             self.others.iter().filter(|other| filter.has(other)).map(Candidate::view).collect();
 
         for row in self.in_pool.iter().filter(|row| filter.has(&row.member)) {
-            let is_wanted = |ip: &IpAddr| filter.family.is_none_or(|family| family.has(*ip));
-            let ip = row.ip.into_iter().chain(row.ipv6).find(is_wanted);
+            let ip = row.first_ip(filter.family);
             if filter.family.is_none() || ip.is_some() {
                 entries.push(row.view(ip));
             } else {
@@ -138,6 +134,10 @@ impl Candidate {
         })
     }
 
+    fn has_label(&self, filter: &LabelFilter) -> bool {
+        self.labels.iter().any(|(key, value)| *key == filter.key && filter.matches_value(value))
+    }
+
     fn view(&self) -> PoolCandidate {
         PoolCandidate { node: self.node.to_string(), origin: self.origin, pending: self.is_pending }
     }
@@ -170,6 +170,11 @@ impl Row {
             ipv6: member.profile.service.as_deref()?.resolved_ipv6.map(Into::into),
             is_old,
         })
+    }
+
+    /// The first address of this family; without a family, the first of all.
+    fn first_ip(&self, family: Option<AddressFamily>) -> Option<IpAddr> {
+        self.ip.into_iter().chain(self.ipv6).find(|ip| family.is_none_or(|family| family.has(*ip)))
     }
 
     fn view(&self, ip: Option<IpAddr>) -> PoolEntryView {

@@ -8,19 +8,24 @@ use store::Caveat;
 
 /// The status of a period with these caveats.
 pub fn status(caveats: &BTreeSet<Caveat>) -> SumStatus {
-    let status = |caveat: &Caveat| match caveat {
+    caveats.iter().copied().map(status_of_caveat).max().unwrap_or_default()
+}
+
+fn status_of_caveat(caveat: Caveat) -> SumStatus {
+    match caveat {
         Caveat::Open => SumStatus::Open,
         Caveat::DividedSum | Caveat::DividedByOwner | Caveat::Rewound => SumStatus::Approximate,
         Caveat::Deleted { .. } | Caveat::Restored { .. } => SumStatus::Incomplete,
-    };
-    caveats.iter().map(status).max().unwrap_or_default()
+    }
 }
 
 /// One note for each caveat, with the names of the periods that have it. An open period needs none.
 pub fn notes<'a>(periods: impl IntoIterator<Item = (&'a str, &'a BTreeSet<Caveat>)>) -> Vec<String> {
     let mut names = BTreeMap::<Caveat, Vec<&str>>::new();
     for (name, caveats) in periods {
-        caveats.iter().for_each(|caveat| names.entry(*caveat).or_default().push(name));
+        for caveat in caveats {
+            names.entry(*caveat).or_default().push(name);
+        }
     }
     names.into_iter().filter_map(|(caveat, names)| note(caveat, &names)).collect()
 }

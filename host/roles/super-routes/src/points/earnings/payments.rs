@@ -11,6 +11,13 @@ use store::{Store, StoreError};
 use super::MAX_SUMS;
 use crate::access::own::OwnNodes;
 
+/// The rows of a payout that have the same key are one payment.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct PaymentKey {
+    address: String,
+    returned: bool,
+}
+
 /// Adds up the rows of `nodes`; with an `owner`, its rows, and those of `nodes` that have no owner. `None` if there are too
 /// many.
 ///
@@ -23,11 +30,6 @@ pub(super) fn read(
     owner: Option<NodeId>,
     own: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
-    let is_wanted = |row: &PayoutRow| match (owner, row.owner) {
-        (Some(wanted), Some(paid)) => wanted == paid,
-        _ => nodes.contains(&row.node),
-    };
-
     let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), unpaid);
     let mut payments = Vec::new();
     let mut count = 0;
@@ -35,19 +37,20 @@ pub(super) fn read(
         let payout = &candidate.payout;
         let rows = coverage.rows(candidate, |payout, keys| store.payout_rows_of(payout, keys))?;
 
-        let mut groups = BTreeMap::<(String, bool), Vec<PayoutRow>>::new();
-        for (position, mut row) in rows.into_iter().filter(|(_, row)| is_wanted(row)) {
+        let mut groups = BTreeMap::<PaymentKey, Vec<PayoutRow>>::new();
+        for (position, mut row) in rows.into_iter().filter(|(_, row)| is_wanted(row, nodes, owner)) {
             count += 1;
             if let Some(own) = own {
                 own.hide_address(&mut row);
             }
-            groups.entry((row.address.as_str().into(), payout.is_returned(position))).or_default().push(row);
+            let key = PaymentKey { address: row.address.as_str().into(), returned: payout.is_returned(position) };
+            groups.entry(key).or_default().push(row);
         }
         if count > MAX_SUMS {
             return Ok(None);
         }
 
-        payments.extend(groups.into_iter().map(|((address, returned), rows)| Payment {
+        payments.extend(groups.into_iter().map(|(PaymentKey { address, returned }, rows)| Payment {
             payout: payout.name.clone(),
             time_ms: payout.time_ms,
             until_ms: payout.end_ms(),
@@ -60,4 +63,11 @@ pub(super) fn read(
     }
 
     Ok(Some(payments))
+}
+
+fn is_wanted(row: &PayoutRow, nodes: &BTreeSet<NodeId>, owner: Option<NodeId>) -> bool {
+    match (owner, row.owner) {
+        (Some(wanted), Some(paid)) => wanted == paid,
+        _ => nodes.contains(&row.node),
+    }
 }

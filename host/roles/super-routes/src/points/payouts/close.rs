@@ -11,6 +11,7 @@ use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
 use kernel::points::payout::{self, CutOff, Payout, PayoutPlan, PayoutRequest};
 use kernel::{Digest, Feature, Reply};
 use rest::parameters::{DryRunQuery, PreviewBody};
+use supernode::SuperPart;
 
 use super::preview::Draft;
 use super::{bad_field, cut_off, warnings};
@@ -65,8 +66,9 @@ pub async fn close(
 
 /// Validators report only to the leader. Another super waits for the whole time, because the leader may have started with it.
 async fn wait_for_validators(app: &App) -> Result<(), Problem> {
-    let reporting = |state: &Cluster| state.statement_rounds().map(|_| state.validators.keys());
-    if let Some(validators) = app.read(app.await_linearizable().await?, reporting).await?.body {
+    let freshness = app.await_linearizable().await?;
+    let reporting = app.read(freshness, |state| state.statement_rounds().map(|_| state.validators.keys())).await?.body;
+    if let Some(validators) = reporting {
         app.part.audit_reports.wait_for_first(&validators).await;
     }
     Ok(())
@@ -78,11 +80,18 @@ async fn first_answer(
     key: Option<Digest>,
     request: PayoutRequest,
 ) -> Result<Option<ChangeResponse<PayoutAnswer>>, Problem> {
-    let read = move |state: &Cluster| {
-        state.repeats_payout(&request)?;
-        Ok(state.payout(&request.name).map(|payout| closed(payout, was_closed_by(state, key, payout))))
-    };
-    app.read(app.await_linearizable().await?, read).await?.body
+    let freshness = app.await_linearizable().await?;
+    app.read(freshness, move |state| find_first_answer(state, key, &request)).await?.body
+}
+
+fn find_first_answer(
+    state: &Cluster,
+    key: Option<Digest>,
+    request: &PayoutRequest,
+) -> Result<Option<ChangeResponse<PayoutAnswer>>, Problem> {
+    state.repeats_payout(request)?;
+    let Some(payout) = state.payout(&request.name) else { return Ok(None) };
+    Ok(Some(closed(payout, was_closed_by(state, key, payout))))
 }
 
 /// Whether the request with this idempotency key has closed the payout.
@@ -101,8 +110,10 @@ fn parse(body: &ClosePayoutBody) -> Result<PayoutRequest, Problem> {
     let minimum = u64::try_from(body.minimum.unwrap_or(1))
         .map_err(|_| bad_field("minimum", "expected a number of points that is not negative"))?;
     payout::check_name(&body.name)?;
+
     let digest = body.preview_digest.as_deref().map(str::parse::<Digest>).transpose();
     let digest = digest.map_err(|error| bad_field("preview_digest", error))?;
+
     Ok(PayoutRequest { price: parse_price(body)?, digest, ..PayoutRequest::new(&body.name, minimum) })
 }
 
@@ -132,33 +143,59 @@ async fn preview(
 
     let part = Arc::clone(&app.part);
     let now_ms = app.part.group.now_ms();
-    let answer = move || -> Result<_, Problem> {
-        // The rows and the digest must come from the same state.
-        let (plan, waits_in) = part.group.read(|state| -> Result<_, Problem> {
-            state.check_reason(&body.reason)?;
-            state.repeats_payout(&request)?;
-            let plan = match state.plan_payout(&request)? {
-                PayoutPlan::Closed(payout) => Err(payout),
-                PayoutPlan::New(payout, rows) => {
-                    Ok((state.payout_digest(request.until.as_ref(), &rows), Draft::new(state, payout, rows, now_ms)))
-                }
-            };
-            Ok((plan, state.requested_close(&request).map(|(open, ..)| open.number)))
-        })?;
-        let (digest, draft) = match plan {
-            Ok(plan) => plan,
-            Err(payout) => return Ok(closed(&payout, false)),
-        };
+    app.capacity
+        .lists
+        .run(app.capacity_timeout(), move || compute_preview(&part, &body, &request, later, now_ms))
+        .await?
+}
 
-        let mut preview = draft.finish(&part.store, body.all_rows)?;
-        preview.warnings.extend(waits_in.map(warnings::about_request));
-        if request.price.is_some() && body.decimals.is_none() {
-            preview.warnings.push(warnings::about_missing_decimals());
-        }
-
-        let preview = Some(PayoutPreview { later, preview_digest: digest.map(|digest| digest.to_string()), ..preview });
-        Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
+/// Blocks the thread.
+fn compute_preview(
+    part: &SuperPart,
+    body: &ClosePayoutBody,
+    request: &PayoutRequest,
+    later: MembersAndPoints,
+    now_ms: u64,
+) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
+    // The rows and the digest must come from the same state.
+    let (draft, digest, waits_in) = match part.group.read(|state| plan_preview(state, &body.reason, request, now_ms))? {
+        PreviewPlan::Closed(payout) => return Ok(closed(&payout, false)),
+        PreviewPlan::New { draft, digest, waits_in } => (draft, digest, waits_in),
     };
 
-    app.capacity.lists.run(app.capacity_timeout(), answer).await?
+    let mut preview = draft.finish(&part.store, body.all_rows)?;
+    preview.warnings.extend(waits_in.map(warnings::about_request));
+    if request.price.is_some() && body.decimals.is_none() {
+        preview.warnings.push(warnings::about_missing_decimals());
+    }
+
+    let preview = Some(PayoutPreview { later, preview_digest: digest.map(|digest| digest.to_string()), ..preview });
+    Ok(ChangeResponse(StatusCode::OK, PayoutAnswer { repeated: false, payout: None, preview }))
+}
+
+/// What a preview reads from the state.
+enum PreviewPlan {
+    /// The name is closed already.
+    Closed(Box<Payout>),
+    New {
+        draft: Box<Draft>,
+        digest: Option<Digest>,
+        /// The number of the request in which the payout waits for approvers, if there is one.
+        waits_in: Option<u64>,
+    },
+}
+
+fn plan_preview(state: &Cluster, reason: &str, request: &PayoutRequest, now_ms: u64) -> Result<PreviewPlan, Problem> {
+    state.check_reason(reason)?;
+    state.repeats_payout(request)?;
+
+    match state.plan_payout(request)? {
+        PayoutPlan::Closed(payout) => Ok(PreviewPlan::Closed(Box::new(payout))),
+        PayoutPlan::New(payout, rows) => {
+            let digest = state.payout_digest(request.until.as_ref(), &rows);
+            let draft = Box::new(Draft::new(state, payout, rows, now_ms));
+            let waits_in = state.requested_close(request).map(|(open, ..)| open.number);
+            Ok(PreviewPlan::New { draft, digest, waits_in })
+        }
+    }
 }

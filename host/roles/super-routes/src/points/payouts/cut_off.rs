@@ -12,7 +12,7 @@ use api::text::format_utc;
 use api::view::{Amounts, MembersAndPoints};
 use kernel::State as Cluster;
 use kernel::points::payout::{CutOff, Payout, PayoutError};
-use kernel::{Points, Rejection};
+use kernel::{MemberNumber, NodeId, Points, Rejection};
 use rest::store_failed;
 use store::{Caveat, Earner};
 use supernode::SuperPart;
@@ -43,13 +43,13 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     // No command is applied under this lock, so the balances and the history end with the same one.
     let (history, payouts, balances) = part.group.read(|state| -> Result<_, Problem> {
         check_time(state, until_ms)?;
-        let members = state.members.iter().filter(|(_, member)| member.hot.earned > Points::ZERO);
-        let balances: Vec<_> =
-            members.map(|(node, member)| (*node, member.profile.number, member.hot.earned)).collect();
-        Ok((part.store.earnings_reader().map_err(store_failed)?, state.payouts.len() as u32, balances))
+        let balances = positive_balances(state);
+        let history = part.store.earnings_reader().map_err(store_failed)?;
+        Ok((history, state.payouts.len() as u32, balances))
     })?;
 
-    let earners: Vec<_> = balances.iter().map(|&(node, number, _)| Earner { node, member: Some(number) }).collect();
+    let earners: Vec<_> =
+        balances.iter().map(|balance| Earner { node: balance.node, member: Some(balance.number) }).collect();
     let since = history.earnings(&earners, &[until_ms, u64::MAX]).map_err(store_failed)?.ok_or_else(|| {
         refusal("history has too many single rounds or movements since then", "choose a later time, or no cut-off")
     })?;
@@ -57,7 +57,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
 
     let mut limits = Vec::with_capacity(balances.len());
     let mut later = MembersAndPoints::default();
-    for ((_, number, earned), periods) in balances.into_iter().zip(&since.income) {
+    for (Balance { number, earned, .. }, periods) in balances.into_iter().zip(&since.income) {
         let income: i64 = periods.iter().map(|income| Amounts::of(income).points).sum();
         limits.push((number, Points(earned.0.saturating_sub(income))));
         if income > 0 {
@@ -67,6 +67,23 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     }
 
     Ok((CutOff::new(until_ms, payouts, limits), later))
+}
+
+/// The earned points of a member.
+struct Balance {
+    node: NodeId,
+    number: MemberNumber,
+    earned: Points,
+}
+
+fn positive_balances(state: &Cluster) -> Vec<Balance> {
+    let mut balances = Vec::new();
+    for (node, member) in state.members.iter() {
+        if member.hot.earned > Points::ZERO {
+            balances.push(Balance { node: *node, number: member.profile.number, earned: member.hot.earned });
+        }
+    }
+    balances
 }
 
 fn refusal(why: &str, hint: &str) -> Problem {
@@ -79,16 +96,22 @@ fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
         return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
     }
 
-    let end_ms = |payout: &Payout| state.meta.ordered_ms(payout.index, payout.end_ms());
     // A payout that was returned as a whole has paid nothing, so its period can be closed again.
     let paid = state.payouts.values().filter(|payout| payout.has_paid());
-    match paid.max_by_key(|payout| end_ms(payout)).filter(|last| end_ms(last) > until_ms) {
-        Some(last) => Err(refusal(
-            &format!("the payout {} has paid what was earned before {}", last.name, format_utc(end_ms(last))),
+    let Some(last) = paid.max_by_key(|payout| ordered_end_ms(state, payout)) else { return Ok(()) };
+
+    let end_ms = ordered_end_ms(state, last);
+    if end_ms > until_ms {
+        return Err(refusal(
+            &format!("the payout {} has paid what was earned before {}", last.name, format_utc(end_ms)),
             "choose a later time; if that payout was a mistake, return it first",
-        )),
-        None => Ok(()),
+        ));
     }
+    Ok(())
+}
+
+fn ordered_end_ms(state: &Cluster, payout: &Payout) -> u64 {
+    state.meta.ordered_ms(payout.index, payout.end_ms())
 }
 
 /// Refuses a cut-off if the income since then is not known exactly.

@@ -1,13 +1,13 @@
 //! Returning rows of a payout to the earned points of their members.
 
 use api::problem::{Code, Problem};
-use api::view::{PayoutView, ReturnAnswer, ReturnPayoutBody};
+use api::view::{PayoutView, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::limits::RETURNED_ROWS;
 use kernel::points::address::PayoutAddress;
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::points::payout::{Payout, PayoutRow, Share};
 use kernel::{Feature, Operation, Rejection, Reply};
 use rest::input::ReadLevel;
 use rest::parameters::{DryRunQuery, PreviewBody};
@@ -45,19 +45,18 @@ pub async fn return_rows(
     let rows = unreturned_rows(&app, &payout, address).await?;
 
     let before = payout.clone();
-    let plan = move |state: &Cluster| -> Result<_, Rejection> {
-        state.check_reason(&reason)?;
-        let planned = state.plan_return(&before.name, &rows)?;
-        let first = change.first_reply(state)?;
-        Ok((planned, warnings::about_return(state, &before, &rows), first, rows, change))
-    };
-    let (planned, warnings, mut reply, rows, change) =
-        app.read_limited(Freshness::LOCAL, &app.capacity.lists, plan).await?.body?;
+    let plan = app.read_limited(Freshness::LOCAL, &app.capacity.lists, move |state| {
+        plan_return(state, &before, rows, &reason, change)
+    });
+    let ReturnPlan { change, rows, planned, warnings, first_reply } = plan.await?.body?;
 
+    let mut reply = first_reply;
     if !dry_run && reply.is_none() {
-        let parts = rows.chunks(if change.is_whole { usize::MAX } else { RETURNED_ROWS });
-        let parts =
-            parts.map(|part| Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() }).collect();
+        let part_size = if change.is_whole { usize::MAX } else { RETURNED_ROWS };
+        let mut parts = Vec::new();
+        for part in rows.chunks(part_size) {
+            parts.push(Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() });
+        }
         reply = change.propose(&app, parts).await?;
     }
 
@@ -73,6 +72,31 @@ pub async fn return_rows(
     let payout = PayoutView::of(&payout);
     let answer = ReturnAnswer { dry_run, returned: returned.into(), largest_rows, warnings, payout };
     Ok(ChangeResponse(StatusCode::OK, answer))
+}
+
+/// A return that the state accepts.
+struct ReturnPlan {
+    change: PlannedChange,
+    /// The rows to return, each with its position.
+    rows: Vec<(u32, PayoutRow)>,
+    planned: Share,
+    warnings: Vec<PayoutWarning>,
+    /// The reply that this request has got before, if it is a repeat.
+    first_reply: Option<Reply>,
+}
+
+fn plan_return(
+    state: &Cluster,
+    payout: &Payout,
+    rows: Vec<(u32, PayoutRow)>,
+    reason: &str,
+    change: PlannedChange,
+) -> Result<ReturnPlan, Rejection> {
+    state.check_reason(reason)?;
+    let planned = state.plan_return(&payout.name, &rows)?;
+    let first_reply = change.first_reply(state)?;
+    let warnings = warnings::about_return(state, payout, &rows);
+    Ok(ReturnPlan { change, rows, planned, warnings, first_reply })
 }
 
 /// The rows of a payout or of one address that are not returned yet, each with its position.

@@ -8,7 +8,6 @@ use api::view::{PageLinks, PayoutRowView, PayoutRows, PayoutSum, PayoutView};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use kernel::NodeId;
 use kernel::base::plain;
 use kernel::base::text::trim_copied;
 use kernel::points::payout::{Payout, PayoutRow};
@@ -16,7 +15,7 @@ use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::MAX_PAGE_ITEMS;
-use store::{Seek, Store};
+use store::Seek;
 
 use super::{find, read_all_rows, read_rows};
 use crate::App;
@@ -67,7 +66,8 @@ pub async fn rows(
         return Err(csv_file::has_no_pages());
     }
 
-    let is_descending = query.sort.as_deref().map(|text| parse_sort(text, &[("name", ())])).transpose()?.map(|by| by.1);
+    let sort = query.sort.as_deref().map(|text| parse_sort(text, &[("name", ())])).transpose()?;
+    let is_descending = sort.map(|((), is_descending)| is_descending);
     let is_selection = query.search.is_some() || is_descending.is_some();
     if is_csv && is_selection {
         return Err(Problem::new(Code::BadQuery, "a CSV file has all rows: `search` and `sort` are not allowed"));
@@ -87,10 +87,7 @@ pub async fn rows(
         found.map_err(|problem| if is_stranger { not_own() } else { problem })?;
 
     if is_csv {
-        let name = payout.name.clone();
-        let read = move |start| read_csv(app.clone(), payout.clone(), start);
-        let first = read(0).await?;
-        let mut response = csv_file::response(&["payout", &name, "rows"], csv_file::in_parts(first, read));
+        let mut response = csv_response(app, payout).await?;
         freshness.set_header(applied, &mut response);
         return Ok(response);
     }
@@ -104,14 +101,12 @@ pub async fn rows(
             return Err(not_own());
         }
 
-        let answer = move || {
-            let found = select(all, query.search.as_deref().unwrap_or_default(), is_descending);
-            let (places, links) = page(seek, limit, found.len());
-            let rows = found.get(places).unwrap_or_default().iter();
-            let rows = rows.map(|(position, row)| PayoutRowView::of(&payout, *position, row)).collect();
-            PayoutRows { payout: PayoutView::of(&payout), rows, total: Some(PayoutSum::of(&payout, &found)), links }
-        };
-        app.capacity.lists.run(app.capacity_timeout(), answer).await?
+        let search = query.search.unwrap_or_default();
+        let selected = app.capacity.lists.run(app.capacity_timeout(), move || {
+            let found = select(all, &search, is_descending);
+            view_selection(&payout, &found, seek, limit)
+        });
+        selected.await?
     } else {
         let (positions, links) = page(seek, limit, payout.paid.members as usize);
         let rows = view_rows(&app, &payout, positions, own.as_ref()).await?;
@@ -124,9 +119,9 @@ pub async fn rows(
 async fn read_own_rows(app: &App, payout: &Payout, own: &OwnNodes) -> Result<Vec<(usize, PayoutRow)>, Problem> {
     let payout = payout.clone();
     let keys = own.keys().collect();
-    let read = move |store: &Store| store.payout_rows_of(&payout, &keys);
+    let read = app.history(Freshness::LOCAL, move |store| store.payout_rows_of(&payout, &keys), |rows, _| rows);
 
-    let mut rows = app.history(Freshness::LOCAL, read, |rows, _| rows).await?.body;
+    let mut rows = read.await?.body;
     rows.retain(|(_, row)| own.has_row(row));
     Ok(rows)
 }
@@ -152,14 +147,8 @@ async fn view_rows(
 /// The rows that a search finds, each with its position. They are sorted by name if a direction is given.
 fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<bool>) -> Vec<(usize, PayoutRow)> {
     let search = trim_copied(search).to_lowercase();
-    let has_key = |key: &NodeId| key.to_string().starts_with(&search);
-    let is_found = |row: &PayoutRow| {
-        [row.name.as_str(), row.address.as_str()].iter().any(|text| text.to_lowercase().contains(&search))
-            || has_key(&row.node)
-            || row.owner.as_ref().is_some_and(has_key)
-    };
+    let mut found: Vec<_> = rows.into_iter().filter(|(_, row)| matches_search(row, &search)).collect();
 
-    let mut found: Vec<_> = rows.into_iter().filter(|(_, row)| is_found(row)).collect();
     if let Some(is_descending) = is_descending {
         // Rows without a name come last in both directions.
         found.sort_by_cached_key(|(_, row)| (row.name.is_empty() != is_descending, SortValue::of_name(&row.name)));
@@ -170,11 +159,30 @@ fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<boo
     found
 }
 
+/// `search` must be in lower case.
+fn matches_search(row: &PayoutRow, search: &str) -> bool {
+    row.name.to_lowercase().contains(search)
+        || row.address.as_str().to_lowercase().contains(search)
+        || row.node.to_string().starts_with(search)
+        || row.owner.is_some_and(|owner| owner.to_string().starts_with(search))
+}
+
+/// One page of the selected rows, with the sum of all of them.
+fn view_selection(payout: &Payout, found: &[(usize, PayoutRow)], seek: Option<Seek<u64>>, limit: usize) -> PayoutRows {
+    let (places, links) = page(seek, limit, found.len());
+    let on_page = found.get(places).unwrap_or_default();
+    let rows = on_page.iter().map(|(position, row)| PayoutRowView::of(payout, *position, row)).collect();
+    PayoutRows { payout: PayoutView::of(payout), rows, total: Some(PayoutSum::of(payout, found)), links }
+}
+
 /// The positions of a page among `count` rows, and its links. Positions count from 0, and links from 1.
 fn page(seek: Option<Seek<u64>>, limit: usize, count: usize) -> (Range<usize>, PageLinks) {
     let within = |position: u64| usize::try_from(position).unwrap_or(usize::MAX).min(count);
     let positions = match seek.unwrap_or(Seek::After(0)) {
-        Seek::After(row) => within(row)..count.min(within(row) + limit),
+        Seek::After(row) => {
+            let start = within(row);
+            start..count.min(start + limit)
+        }
         Seek::Before(row) => {
             let end = within(row.saturating_sub(1));
             end.saturating_sub(limit)..end
@@ -195,18 +203,33 @@ fn needed<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item =
     cells.into_iter().zip(is_needed).filter(|(_, is_needed)| *is_needed).map(|(cell, _)| cell)
 }
 
+async fn csv_response(app: App, payout: Payout) -> Result<Response, Problem> {
+    let name = payout.name.clone();
+    let first = read_csv(app.clone(), payout.clone(), 0).await?;
+    let body = csv_file::in_parts(first, move |start| read_csv(app.clone(), payout.clone(), start));
+    Ok(csv_file::response(&["payout", &name, "rows"], body))
+}
+
 async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Part<usize>, Problem> {
     let count = payout.paid.members as usize;
     let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
     let rows = view_rows(&app, &payout, start..end, None).await?;
 
-    let line = |PayoutRowView { node, name, address, points, amount, returned, .. }| {
-        let name = plain::for_spreadsheet(&name.unwrap_or_default());
-        let address = plain::address_for_spreadsheet(&address);
-        needed(&payout, [node, name, address, points.to_string(), amount.unwrap_or_default(), returned.to_string()])
-    };
-    let text = csv_file::lines((start == 0).then(|| needed(&payout, COLUMNS)), rows.into_iter().map(line))?;
+    let header = (start == 0).then(|| needed(&payout, COLUMNS));
+    let lines = rows.into_iter().map(|row| needed(&payout, csv_cells(row)));
+    let text = csv_file::lines(header, lines)?;
     Ok((text, (end < count).then_some(end)))
+}
+
+fn csv_cells(row: PayoutRowView) -> [String; COLUMNS.len()] {
+    [
+        row.node,
+        plain::for_spreadsheet(&row.name.unwrap_or_default()),
+        plain::address_for_spreadsheet(&row.address),
+        row.points.to_string(),
+        row.amount.unwrap_or_default(),
+        row.returned.to_string(),
+    ]
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@ use api::kinds::PayoutWarningCode as Code;
 use api::period::Period;
 use api::view::PayoutWarning;
 use kernel::base::format::pluralize;
-use kernel::members::Member;
 use kernel::points::amounts::{Basis, Price, Sheet};
 use kernel::points::payout::{Payout, PayoutRow};
 use kernel::{Feature, State as Cluster};
@@ -145,23 +144,27 @@ pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> 
 
 /// Warnings about how returned rows would be paid next.
 pub fn about_return(state: &Cluster, payout: &Payout, rows: &[(u32, PayoutRow)]) -> Vec<PayoutWarning> {
-    // A member that was removed comes back with the owner and the address of its row.
-    let members = |is_affected: fn(Option<&Member>, &PayoutRow) -> bool| {
-        let member = |row: &PayoutRow| state.members.get(&state.latest_key(&row.node));
-        let count = rows.iter().filter(|(_, row)| is_affected(member(row), row)).count();
-        (count > 0).then(|| pluralize(&count, "node", "nodes"))
-    };
-
-    let same_address = members(|member, row| member.is_none_or(|member| member.payout_address() == Some(&row.address)));
-    let other_owner =
-        members(|member, row| row.owner.is_some() && member.is_some_and(|member| member.owner_key() != row.owner));
+    let mut same_address: usize = 0;
+    let mut other_owner: usize = 0;
+    for (_, row) in rows {
+        // A member that was removed comes back with the owner and the address of its row.
+        let member = state.members.get(&state.latest_key(&row.node));
+        if member.is_none_or(|member| member.payout_address() == Some(&row.address)) {
+            same_address += 1;
+        }
+        if row.owner.is_some() && member.is_some_and(|member| member.owner_key() != row.owner) {
+            other_owner += 1;
+        }
+    }
 
     let mut warnings = Vec::new();
-    if let Some(members) = same_address {
+    if same_address > 0 {
+        let members = pluralize(&same_address, "node", "nodes");
         let text = format!("The next payout pays {members} at the same address again, unless an owner changes it.");
         warnings.push(PayoutWarning::new(Code::SameAddress, text));
     }
-    if let Some(members) = other_owner {
+    if other_owner > 0 {
+        let members = pluralize(&other_owner, "node", "nodes");
         let text = format!("The owner of {members} has changed since the payout. The present owner gets the points.");
         warnings.push(PayoutWarning::new(Code::OtherOwner, text));
     }
