@@ -76,37 +76,56 @@ impl<const N: usize> Table<N> {
     /// whose names are in lower case.
     pub fn read(text: &str, columns: [&str; N]) -> Self {
         let text = unify_line_ends(text);
-        let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line));
-        let lines: Vec<(usize, &str)> = lines.filter(|(_, line)| !line.trim().is_empty()).collect();
+        let mut lines = non_blank_lines(&text);
 
-        // The first line may declare the separator, as Excel understands it: `sep=;`.
-        let first = lines.iter().find(|(_, line)| !line.trim_start().starts_with('#'));
-        let declared = first
-            .and_then(|(number, line)| Some((*number, line.trim_matches('"').strip_prefix("sep=")?.chars().next()?)));
-        let separators = match declared {
-            Some((_, separator)) => vec![separator],
+        let separators = match take_declared_separator(&mut lines) {
+            Some(separator) => vec![separator],
             None => SEPARATORS.to_vec(),
         };
+        lines.retain(|line| !is_comment(line.text, &separators, N));
 
-        let is_comment = |line: &str| {
-            let is_row_with =
-                |separator: &char| is_row(line.split(*separator).map(|cell| cell.trim().trim_matches('"')), N);
-            line.trim_start().starts_with('#') && !separators.iter().any(is_row_with)
-        };
-        let is_content = |(number, line): &(usize, &str)| {
-            declared.is_none_or(|(declaration, _)| declaration != *number) && !is_comment(line)
-        };
-        let lines: Vec<(usize, &str)> = lines.into_iter().filter(is_content).collect();
-
-        let first_line = lines.first().map_or("", |(_, line)| *line);
+        let first_line = lines.first().map_or("", |line| line.text);
+        let splits = separators.into_iter().map(|separator| SplitLines::new(&lines, separator, &columns));
         // A text cell can contain other separators, but rarely in the first column.
-        let best =
-            separators.into_iter().map(|separator| SplitLines::new(&lines, separator, &columns)).max_by_key(|split| {
-                let position = first_line.find(split.separator).unwrap_or(usize::MAX);
-                (split.header.is_some(), split.complete_rows, Reverse(position))
-            });
+        let best = splits.max_by_key(|split| {
+            let position = first_line.find(split.separator).unwrap_or(usize::MAX);
+            (split.header.is_some(), split.complete_rows, Reverse(position))
+        });
         best.map_or_else(|| Self { rows: Vec::new() }, |split| split.arrange(&columns))
     }
+}
+
+struct Line<'a> {
+    /// From 1.
+    number: usize,
+    text: &'a str,
+}
+
+fn non_blank_lines(text: &str) -> Vec<Line<'_>> {
+    let lines = (1..).zip(text.lines()).map(|(number, text)| Line { number, text });
+    lines.filter(|line| !line.text.trim().is_empty()).collect()
+}
+
+/// The first line may declare the separator, as Excel understands it: `sep=;`. Removes such a line.
+fn take_declared_separator(lines: &mut Vec<Line<'_>>) -> Option<char> {
+    let first = lines.iter().position(|line| !line.text.trim_start().starts_with('#'))?;
+    let declaration = lines.get(first)?.text.trim_matches('"');
+    let separator = declaration.strip_prefix("sep=")?.chars().next()?;
+
+    lines.remove(first);
+    Some(separator)
+}
+
+/// Whether a line begins with `#`, and is not a row with any of the separators.
+fn is_comment(line: &str, separators: &[char], columns: usize) -> bool {
+    if !line.trim_start().starts_with('#') {
+        return false;
+    }
+
+    !separators.iter().any(|separator| {
+        let cells = line.split(*separator).map(|cell| cell.trim().trim_matches('"'));
+        is_row(cells, columns)
+    })
 }
 
 type Cells = Result<Vec<String>, LineError>;
@@ -114,50 +133,63 @@ type Cells = Result<Vec<String>, LineError>;
 /// The lines of a table, split at one of the possible separators.
 struct SplitLines<const N: usize> {
     separator: char,
-    rows: Vec<(usize, Cells)>,
-    /// The index of the header in `rows`, and the position of each column or the header's problem.
-    header: Option<(usize, Result<[usize; N], LineError>)>,
+    rows: Vec<Row>,
+    header: Option<Header<N>>,
     /// Number of rows that have exactly `N` columns.
     complete_rows: usize,
 }
 
-impl<const N: usize> SplitLines<N> {
-    fn new(lines: &[(usize, &str)], separator: char, columns: &[&str; N]) -> Self {
-        let rows = lines.iter().map(|(number, line)| (*number, split(line, separator)));
-        // Spreadsheet programs write empty rows as `,,,`, and put a comment with a comma in quotes.
-        let has_content = |cells: &Vec<String>| {
-            let is_comment = begins_with_hash(cells) && !is_row(cells.iter().map(String::as_str), N);
-            !is_comment && cells.iter().any(|cell| !cell.is_empty())
-        };
-        let rows: Vec<(usize, Cells)> = rows.filter(|(_, cells)| cells.as_ref().map_or(true, has_content)).collect();
+struct Row {
+    /// The number of the line, from 1.
+    line: usize,
+    cells: Cells,
+}
 
-        let header = rows.iter().enumerate().find_map(|(at, (_, cells))| {
-            let order = header_order(cells.as_ref().ok()?, columns)?;
-            Some((at, order))
+struct Header<const N: usize> {
+    /// The index of the header among the rows.
+    index: usize,
+    /// The position of each column, or the header's problem.
+    order: Result<[usize; N], LineError>,
+}
+
+impl<const N: usize> SplitLines<N> {
+    fn new(lines: &[Line<'_>], separator: char, columns: &[&str; N]) -> Self {
+        let rows: Vec<Row> = lines
+            .iter()
+            .map(|line| Row { line: line.number, cells: split(line.text, separator) })
+            .filter(|row| row.cells.as_ref().map_or(true, |cells| has_content(cells, N)))
+            .collect();
+
+        let header = rows.iter().enumerate().find_map(|(index, row)| {
+            let order = header_order(row.cells.as_ref().ok()?, columns)?;
+            Some(Header { index, order })
         });
 
-        let is_complete = |cells: &Vec<String>| cells.len() >= N && cells.iter().skip(N).all(String::is_empty);
-        let complete_rows = rows.iter().filter(|(_, cells)| cells.as_ref().is_ok_and(is_complete)).count();
+        let readable_rows = rows.iter().filter_map(|row| row.cells.as_ref().ok());
+        let complete_rows = readable_rows.filter(|cells| has_exact_columns(cells, N)).count();
         Self { separator, rows, header, complete_rows }
     }
 
     /// Brings the cells of each row into the order of the columns.
     fn arrange(self, columns: &[&str; N]) -> Table<N> {
         let Self { separator, rows, header, .. } = self;
-        let (header_at, order) = match header {
-            Some((at, Ok(order))) => (Some(at), order),
-            Some((at, Err(problem))) => {
-                let line = rows.get(at).map_or(1, |(line, _)| *line);
+        let header_at = header.as_ref().map(|header| header.index);
+        let header_row = header_at.and_then(|at| rows.get(at));
+
+        let order = match header.map(|header| header.order) {
+            Some(Ok(order)) => order,
+            Some(Err(problem)) => {
+                let line = header_row.map_or(1, |row| row.line);
                 return Table { rows: vec![(line, Err(problem))] };
             }
-            None => (None, std::array::from_fn(|at| at)),
+            None => std::array::from_fn(|at| at),
         };
 
-        let header = header_at.and_then(|at| rows.get(at)).map(|(_, cells)| cells.clone());
+        let header_cells = header_row.map(|row| row.cells.clone());
         let mut arranged = Vec::with_capacity(rows.len());
-        for (at, (line, cells)) in rows.into_iter().enumerate() {
+        for (at, Row { line, cells }) in rows.into_iter().enumerate() {
             // A header may be repeated, for example on each page.
-            if header.as_ref() == Some(&cells) {
+            if header_cells.as_ref() == Some(&cells) {
                 continue;
             }
             if header_at.is_some_and(|header| at < header) {
@@ -171,6 +203,17 @@ impl<const N: usize> SplitLines<N> {
 
         Table { rows: arranged }
     }
+}
+
+/// Spreadsheet programs write empty rows as `,,,`, and put a comment with a comma in quotes.
+fn has_content(cells: &[String], columns: usize) -> bool {
+    let is_comment = begins_with_hash(cells) && !is_row(cells.iter().map(String::as_str), columns);
+    !is_comment && cells.iter().any(|cell| !cell.is_empty())
+}
+
+/// Whether a row has this number of cells, apart from empty ones at its end.
+fn has_exact_columns(cells: &[String], columns: usize) -> bool {
+    cells.len() >= columns && cells.iter().skip(columns).all(String::is_empty)
 }
 
 /// The position of each column if the cells are a header. An incomplete header is a problem: its table could be misread.
@@ -214,8 +257,11 @@ fn begins_with_hash(cells: &[String]) -> bool {
 /// Whether a line that begins with `#` is a row and no comment: it has all columns, and a number or a failed formula
 /// (`#N/A`) after the first. Its first cell can be a failed formula too, or a reason such as `#812 outage`.
 fn is_row<'a>(cells: impl Iterator<Item = &'a str> + Clone, columns: usize) -> bool {
-    let is_number = |cell: &str| begins_with_digit(cell) && cell.chars().all(|c| c.is_ascii_digit() || is_mark(c));
     cells.clone().count() >= columns && cells.skip(1).any(|cell| is_number(cell) || cell.starts_with('#'))
+}
+
+fn is_number(cell: &str) -> bool {
+    begins_with_digit(cell) && cell.chars().all(|c| c.is_ascii_digit() || is_mark(c))
 }
 
 /// Picks the cells of the columns. Other cells must be empty.
@@ -283,8 +329,9 @@ pub fn key(name: &str) -> String {
 
 /// Whether a cell has an e-mail address, which must not become public.
 pub fn has_mail_address(text: &str) -> bool {
-    let is_address = |(user, domain): (&str, &str)| !user.is_empty() && domain.contains('.');
-    text.split_whitespace().any(|word| word.split_once('@').is_some_and(is_address))
+    text.split_whitespace()
+        .filter_map(|word| word.split_once('@'))
+        .any(|(user, domain)| !user.is_empty() && domain.contains('.'))
 }
 
 /// Reads a whole number, whose digits may be grouped: `1000`, `1 000`, `1'000`, `1.000.000`, `1,250.00`.
@@ -312,17 +359,21 @@ pub fn whole_number(text: &str) -> Result<i128, NumberError> {
 
 /// A value of JSON as a cell of a table; `None` if it has an object. A number keeps its digits: the release 1.10 is not 1.1.
 pub fn json_cell(value: &RawValue) -> Option<String> {
-    let items = |list| serde_json::from_str::<Vec<&RawValue>>(list).ok();
-    let single = |value: &RawValue| match value.get() {
+    let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(value.get()) else {
+        return json_item_text(value);
+    };
+
+    let texts: Option<Vec<String>> = items.into_iter().map(json_item_text).collect();
+    Some(texts?.join(","))
+}
+
+/// A single value of JSON, or an item of a list, as text; `None` for an object.
+fn json_item_text(value: &RawValue) -> Option<String> {
+    match value.get() {
         "null" => Some(String::new()),
         text if text.starts_with('"') => Some(serde_json::from_str::<String>(text).ok()?.trim().into()),
         text if text.starts_with('{') => None,
         text => Some(text.into()),
-    };
-
-    match items(value.get()) {
-        Some(items) => Some(items.into_iter().map(single).collect::<Option<Vec<_>>>()?.join(",")),
-        None => single(value),
     }
 }
 

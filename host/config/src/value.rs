@@ -87,7 +87,6 @@ impl Value {
 /// Prints the value as TOML; tables are printed as JSON.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let quoted = |text: &str| serde_json::Value::from(text).to_string();
         match self {
             Self::Text(text) => f.write_str(&quoted(text)),
             Self::Word(_, word) => f.write_str(&quoted(word)),
@@ -99,6 +98,10 @@ impl fmt::Display for Value {
             Self::Json(json) => f.write_str(json),
         }
     }
+}
+
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
 }
 
 /// Why a value is invalid.
@@ -119,15 +122,14 @@ pub type InvalidParts = Vec<(Range<usize>, Invalid)>;
 /// Reads a TOML value.
 pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, InvalidParts> {
     let found = value.get_ref();
-    let wrong_type =
-        || invalid(format!("is {}, expected {}", type_name(found), kind.expected()), type_hint(kind, found));
-
     let read = match (kind, found) {
         (Kind::Text(kind), DeValue::String(text)) => read_text(kind, text),
         (Kind::Switch, DeValue::Boolean(on)) => Ok(Value::Switch(*on)),
         (Kind::Port | Kind::Number { .. } | Kind::Setting(_), DeValue::Integer(integer)) => {
-            let number = i128::from_str_radix(integer.as_str(), integer.radix());
-            number.map_err(|_| wrong_type()).and_then(|number| read_number(kind, number))
+            match i128::from_str_radix(integer.as_str(), integer.radix()) {
+                Ok(number) => read_number(kind, number),
+                Err(_) => Err(wrong_type(kind, found)),
+            }
         }
         (Kind::List(kind), DeValue::Array(list)) => return read_list(kind, list),
         (Kind::Json, DeValue::Table(_)) => {
@@ -135,7 +137,7 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Inva
             let tree = json_value(value, &mut problems);
             return if problems.is_empty() { Ok(Value::Json(json::canonical_text(&tree))) } else { Err(problems) };
         }
-        _ => Err(wrong_type()),
+        _ => Err(wrong_type(kind, found)),
     };
 
     read.map_err(|why| vec![(value.span(), why)])
@@ -143,26 +145,45 @@ pub fn from_toml(kind: Kind, value: &Spanned<DeValue<'_>>) -> Result<Value, Inva
 
 /// Reads the text of an environment variable.
 pub fn from_text(kind: Kind, text: &str) -> Result<Value, Invalid> {
-    let as_toml = || {
-        let read = DeValue::parse(text.trim()).map_err(|_| Vec::new()).and_then(|value| from_toml(kind, &value));
-        // The arguments of a command may contain a secret.
-        let shown = if kind == Kind::List(ListKind::Command) { "the command".into() } else { format!("`{text}`") };
-        let not_toml = invalid(format!("{shown} is not valid, expected {}", kind.expected()), "");
-        read.map_err(|problems| problems.into_iter().next().map_or(not_toml, |(_, why)| why))
-    };
-
     match kind {
         Kind::Text(kind) => read_text(kind, text),
         Kind::List(kind) if kind != ListKind::Command && !text.trim_start().starts_with('[') => {
-            let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
-            let entries = entries.map(|entry| read_entry(kind, entry, |what| format!("`{entry}` is not {what}")));
-            entries.collect::<Result<_, _>>().map(Value::Texts)
+            read_comma_list(kind, text)
         }
         Kind::Json => json::canonical(text)
             .map(Value::Json)
             .map_err(|error| invalid(error.to_string(), format!("expected {}, as JSON or TOML", kind.expected()))),
-        Kind::List(_) | Kind::Port | Kind::Switch | Kind::Number { .. } | Kind::Setting(_) => as_toml(),
+        Kind::List(_) | Kind::Port | Kind::Switch | Kind::Number { .. } | Kind::Setting(_) => {
+            read_toml_text(kind, text)
+        }
     }
+}
+
+/// Reads a text in the syntax of TOML, and reports only its first problem.
+fn read_toml_text(kind: Kind, text: &str) -> Result<Value, Invalid> {
+    let Ok(value) = DeValue::parse(text.trim()) else {
+        return Err(not_toml(kind, text));
+    };
+
+    from_toml(kind, &value).map_err(|problems| match problems.into_iter().next() {
+        Some((_, why)) => why,
+        None => not_toml(kind, text),
+    })
+}
+
+fn not_toml(kind: Kind, text: &str) -> Invalid {
+    // The arguments of a command may contain a secret.
+    let shown = if kind == Kind::List(ListKind::Command) { "the command".into() } else { format!("`{text}`") };
+    invalid(format!("{shown} is not valid, expected {}", kind.expected()), "")
+}
+
+/// Reads entries that are separated by commas, or reports the first that is invalid.
+fn read_comma_list(kind: ListKind, text: &str) -> Result<Value, Invalid> {
+    let mut entries = Vec::new();
+    for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
+        entries.push(read_entry(kind, entry, |what| format!("`{entry}` is not {what}"))?);
+    }
+    Ok(Value::Texts(entries))
 }
 
 /// Reads the entries of a list, or reports all that are invalid.
@@ -190,19 +211,27 @@ fn read_list(kind: ListKind, list: &[Spanned<DeValue<'_>>]) -> Result<Value, Inv
 
 /// Checks an entry of a list, and returns it as it is shown. `message` gets what the entry should be, in words.
 fn read_entry(kind: ListKind, text: &str, message: impl Fn(&str) -> String) -> Result<String, Invalid> {
-    let not = |what: &str, hint: &dyn fmt::Display| invalid(message(what), hint);
     match kind {
-        ListKind::Addresses => parse_address(text).map(|at| at.to_string()).map_err(|why| not("an address", &why)),
-        ListKind::Origins => parse_origin(text).map_err(|why| not("an origin", &why)),
-        ListKind::Networks => {
-            parse_network(text).map(|_| text.trim().into()).map_err(|why| not("an IP address or a network", &why))
-        }
-        ListKind::Ports => {
-            parse_ports(text).map(|_| text.trim().into()).map_err(|why| not("a port or a range of ports", &why))
-        }
+        ListKind::Addresses => match parse_address(text) {
+            Ok(address) => Ok(address.to_string()),
+            Err(why) => Err(invalid(message("an address"), why)),
+        },
+        ListKind::Origins => parse_origin(text).map_err(|why| invalid(message("an origin"), why)),
+        ListKind::Networks => match parse_network(text) {
+            Ok(_) => Ok(text.trim().into()),
+            Err(why) => Err(invalid(message("an IP address or a network"), why)),
+        },
+        ListKind::Ports => match parse_ports(text) {
+            Ok(_) => Ok(text.trim().into()),
+            Err(why) => Err(invalid(message("a port or a range of ports"), why)),
+        },
         ListKind::Command => Ok(text.into()),
-        ListKind::Notifications => parse_kind(text).map_err(|why| not("a kind", &why)),
+        ListKind::Notifications => parse_kind(text).map_err(|why| invalid(message("a kind"), why)),
     }
+}
+
+fn wrong_type(kind: Kind, found: &DeValue<'_>) -> Invalid {
+    invalid(format!("is {}, expected {}", type_name(found), kind.expected()), type_hint(kind, found))
 }
 
 fn type_hint(kind: Kind, found: &DeValue<'_>) -> String {
@@ -223,78 +252,102 @@ fn type_hint(kind: Kind, found: &DeValue<'_>) -> String {
 }
 
 fn read_number(kind: Kind, number: i128) -> Result<Value, Invalid> {
-    let is_valid = |value: &u64| match kind {
-        Kind::Port => *value <= u16::MAX.into(),
-        Kind::Number { min, max } => (min..=max).contains(value),
-        // If the default of a setting is 0, the cluster computes its value. Such a setting accepts 0 even if its
-        // minimum is higher.
-        Kind::Setting(key) => (key.min..=key.max).contains(value) || (key.default == 0 && *value == 0),
-        Kind::Text(_) | Kind::List(_) | Kind::Switch | Kind::Json => false,
-    };
-
-    let value = u64::try_from(number).ok().filter(is_valid).map(Value::Number);
-    value.ok_or_else(|| invalid(format!("is {number}, out of bounds"), format!("expected {}", kind.expected())))
-}
-
-fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
-    let wrong = |hint: Option<String>| {
-        invalid(format!("is `{text}`"), hint.unwrap_or_else(|| format!("expected {}", kind.expected())))
-    };
-    let accept_if = |is_valid: bool| if is_valid { Ok(Value::Text(text.into())) } else { Err(wrong(None)) };
-
-    match kind {
-        TextKind::Word(words) => match words.iter().enumerate().find(|(_, word)| **word == text) {
-            Some((index, word)) => Ok(Value::Word(index, word)),
-            None => {
-                Err(wrong(kernel::nearest(text, words.iter().copied()).map(|near| format!("did you mean \"{near}\"?"))))
-            }
-        },
-        TextKind::Name => accept_if(text.is_empty() || is_name(text)),
-        TextKind::Path { may_be_empty } => accept_if(may_be_empty || !text.is_empty()),
-        TextKind::Printable(longest) => accept_if(is_printable(text, longest)),
-        TextKind::Source => accept_if(text.is_empty() || crate::types::parse_source(text).is_some()),
-        TextKind::Versions => accept_if(Settings::default().set(Settings::ACCEPT_VERSIONS, text).is_ok()),
-        TextKind::Component { may_be_empty } => accept_if((may_be_empty || !text.is_empty()) && text != "builtin:"),
-        TextKind::Webhook | TextKind::PublicUrl if text.is_empty() => Ok(Value::Text(String::new())),
-        // These two messages leave the text out, because it may contain a secret.
-        TextKind::Webhook => match WebhookUrl::parse(text) {
-            Ok(_) => Ok(Value::Text(text.into())),
-            Err(hint) => Err(invalid("is not the URL of a webhook", hint)),
-        },
-        TextKind::PublicUrl => {
-            parse_public_url(text).map(Value::Text).map_err(|hint| invalid("is not a valid URL", hint))
-        }
-        TextKind::Listen => match trim_copied(text).parse::<SocketAddr>() {
-            Ok(address) => Ok(Value::Text(address.to_string())),
-            Err(_) if text.starts_with("localhost:") => {
-                Err(wrong(Some(format!("use an IP address: \"{}\"", text.replace("localhost", "127.0.0.1")))))
-            }
-            Err(_) => Err(wrong(None)),
-        },
+    match u64::try_from(number) {
+        Ok(value) if is_in_bounds(kind, value) => Ok(Value::Number(value)),
+        Ok(_) | Err(_) => Err(invalid(format!("is {number}, out of bounds"), format!("expected {}", kind.expected()))),
     }
 }
 
-pub fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> serde_json::Value {
-    let mut reject = |message: &str, hint: &str| {
-        problems.push((value.span(), invalid(message, hint)));
-        serde_json::Value::Null
+fn is_in_bounds(kind: Kind, value: u64) -> bool {
+    match kind {
+        Kind::Port => u16::try_from(value).is_ok(),
+        Kind::Number { min, max } => (min..=max).contains(&value),
+        // If the default of a setting is 0, the cluster computes its value. Such a setting accepts 0 even if its
+        // minimum is higher.
+        Kind::Setting(key) => (key.min..=key.max).contains(&value) || (key.default == 0 && value == 0),
+        Kind::Text(_) | Kind::List(_) | Kind::Switch | Kind::Json => false,
+    }
+}
+
+fn read_text(kind: TextKind, text: &str) -> Result<Value, Invalid> {
+    let is_valid = match kind {
+        TextKind::Name => text.is_empty() || is_name(text),
+        TextKind::Path { may_be_empty } => may_be_empty || !text.is_empty(),
+        TextKind::Printable(longest) => is_printable(text, longest),
+        TextKind::Source => text.is_empty() || crate::types::parse_source(text).is_some(),
+        TextKind::Versions => Settings::default().set(Settings::ACCEPT_VERSIONS, text).is_ok(),
+        TextKind::Component { may_be_empty } => (may_be_empty || !text.is_empty()) && text != "builtin:",
+        TextKind::Webhook | TextKind::PublicUrl if text.is_empty() => true,
+        // These two messages leave the text out, because it may contain a secret.
+        TextKind::Webhook => {
+            WebhookUrl::parse(text).map_err(|hint| invalid("is not the URL of a webhook", hint))?;
+            true
+        }
+        TextKind::PublicUrl => {
+            return parse_public_url(text).map(Value::Text).map_err(|hint| invalid("is not a valid URL", hint));
+        }
+        TextKind::Word(words) => return read_word(words, text),
+        TextKind::Listen => return read_listen_address(text),
     };
 
-    match value.get_ref() {
-        DeValue::String(text) => text.as_ref().into(),
-        DeValue::Boolean(on) => (*on).into(),
+    if is_valid { Ok(Value::Text(text.into())) } else { Err(wrong_text(kind, text, None)) }
+}
+
+fn read_word(words: &'static [&'static str], text: &str) -> Result<Value, Invalid> {
+    if let Some((index, word)) = words.iter().enumerate().find(|(_, word)| **word == text) {
+        return Ok(Value::Word(index, word));
+    }
+
+    let hint = kernel::nearest(text, words.iter().copied()).map(|near| format!("did you mean \"{near}\"?"));
+    Err(wrong_text(TextKind::Word(words), text, hint))
+}
+
+fn read_listen_address(text: &str) -> Result<Value, Invalid> {
+    match trim_copied(text).parse::<SocketAddr>() {
+        Ok(address) => Ok(Value::Text(address.to_string())),
+        Err(_) if text.starts_with("localhost:") => {
+            let hint = format!("use an IP address: \"{}\"", text.replace("localhost", "127.0.0.1"));
+            Err(wrong_text(TextKind::Listen, text, Some(hint)))
+        }
+        Err(_) => Err(wrong_text(TextKind::Listen, text, None)),
+    }
+}
+
+/// The default hint says what the kind expects.
+fn wrong_text(kind: TextKind, text: &str, hint: Option<String>) -> Invalid {
+    let hint = hint.unwrap_or_else(|| format!("expected {}", kind.expected()));
+    invalid(format!("is `{text}`"), hint)
+}
+
+/// Converts TOML to JSON. Each invalid part becomes `null`, and is added to `problems`.
+pub fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> serde_json::Value {
+    let converted: Result<serde_json::Value, Invalid> = match value.get_ref() {
+        DeValue::String(text) => Ok(serde_json::Value::String(text.to_string())),
+        DeValue::Boolean(on) => Ok(serde_json::Value::Bool(*on)),
         DeValue::Integer(integer) => match i64::from_str_radix(integer.as_str(), integer.radix()) {
-            Ok(number) => number.into(),
-            Err(_) => reject("has a number beyond 64 bits", "use a smaller number"),
+            Ok(number) => Ok(number.into()),
+            Err(_) => Err(invalid("has a number beyond 64 bits", "use a smaller number")),
         },
-        DeValue::Float(_) => reject(
+        DeValue::Float(_) => Err(invalid(
             "has a number with a fraction; policies get whole numbers only",
             "use a smaller unit, such as basis points",
-        ),
-        DeValue::Datetime(_) => reject("has a date", "write it as text, or as a number of ms"),
-        DeValue::Array(list) => serde_json::Value::Array(list.iter().map(|item| json_value(item, problems)).collect()),
-        DeValue::Table(table) => serde_json::Value::Object(
-            table.iter().map(|(key, value)| (key.get_ref().to_string(), json_value(value, problems))).collect(),
-        ),
+        )),
+        DeValue::Datetime(_) => Err(invalid("has a date", "write it as text, or as a number of ms")),
+        DeValue::Array(list) => {
+            let items = list.iter().map(|item| json_value(item, problems));
+            Ok(serde_json::Value::Array(items.collect()))
+        }
+        DeValue::Table(table) => {
+            let fields = table.iter().map(|(key, value)| (key.get_ref().to_string(), json_value(value, problems)));
+            Ok(serde_json::Value::Object(fields.collect()))
+        }
+    };
+
+    match converted {
+        Ok(json) => json,
+        Err(why) => {
+            problems.push((value.span(), why));
+            serde_json::Value::Null
+        }
     }
 }

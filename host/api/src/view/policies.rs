@@ -5,8 +5,7 @@ use std::borrow::Cow;
 use kernel::base::format::format_utc;
 use kernel::policies::decide::{Fault, FaultKind, Slot};
 use kernel::policies::handover::{Handover, Switch};
-use kernel::policies::{PolicyFailure, PolicyRow, SlotRow};
-use kernel::records::validators::Validator;
+use kernel::policies::{PolicyFailure, PolicyRow, ScheduledActivation};
 use kernel::{Digest, Feature, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -65,9 +64,13 @@ impl Slots {
 impl PoliciesView {
     /// The rounds that [`PoliciesView::of`] needs from history: those with faults.
     pub fn rounds(state: &State) -> Vec<RoundId> {
-        let rows = Slot::ALL.into_iter().map(|slot| &state.slot(slot).row);
-        let failed = |row: &SlotRow| row.failures().iter().map(|failure| failure.round).collect::<Vec<_>>();
-        rows.flat_map(|row| row.faults.iter().copied().chain(failed(row))).collect()
+        let mut rounds = Vec::new();
+        for slot in Slot::ALL {
+            let row = &state.slot(slot).row;
+            rounds.extend(row.faults.iter().copied());
+            rounds.extend(row.failures().iter().map(|failure| failure.round));
+        }
+        rounds
     }
 
     /// Shows that a super is compiling these policies again, as after a start without its cache. The state only says that
@@ -89,14 +92,19 @@ impl PoliciesView {
 
     /// Reads the policies from the state. `rounds`: the stored rounds with faults.
     pub fn of(state: &State, rounds: &[RoundRecord]) -> Self {
-        let view = |slot| SlotView::of(slot, state, rounds);
-        let [reward, ban, signing, check] = [Slot::Reward, Slot::Ban, Slot::Signing, Slot::Check].map(view);
+        let slots = Slots {
+            reward: SlotView::of(Slot::Reward, state, rounds),
+            ban: SlotView::of(Slot::Ban, state, rounds),
+            signing: SlotView::of(Slot::Signing, state, rounds),
+            check: SlotView::of(Slot::Check, state, rounds),
+        };
+
         let uploads = state.uploads.iter().map(|(component, (size, received))| UploadView {
             component: component.to_string(),
             bytes: u64::from(*size),
             received_bytes: received.len() as u64,
         });
-        Self { slots: Slots { reward, ban, signing, check }, uploads: uploads.collect() }
+        Self { slots, uploads: uploads.collect() }
     }
 }
 
@@ -219,17 +227,18 @@ impl ReplicaView {
 
 /// The policy's readiness on every super.
 pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
-    let replica = |seat: &kernel::round::SeatRow| {
-        let why = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat).map(|(_, why)| why.clone());
-        ReplicaView {
+    let mut views = Vec::new();
+    for seat in &state.meta.seats {
+        let is_ready = row.ready_seats.contains(&seat.seat);
+        let failure = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat);
+        views.push(ReplicaView {
             node: seat.holder.node.to_string(),
             name: non_empty(&seat.holder.name),
-            state: readiness(row.ready_seats.contains(&seat.seat), why.is_some()).name().into(),
-            why,
-        }
-    };
-
-    state.meta.seats.iter().map(replica).collect()
+            state: readiness(is_ready, failure.is_some()).name().into(),
+            why: failure.map(|(_, why)| why.clone()),
+        });
+    }
+    views
 }
 
 /// The policy's readiness on every validator; empty except in the signing slot.
@@ -238,18 +247,18 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
         return Vec::new();
     }
 
-    let validator = |validator: &Validator| {
-        let why =
-            row.unready_validators.iter().find(|(unready, _)| *unready == validator.node).map(|(_, why)| why.clone());
-        ReplicaView {
+    let mut views = Vec::new();
+    for validator in &state.validators.set {
+        let is_ready = row.ready_validators.contains(&validator.node);
+        let failure = row.unready_validators.iter().find(|(unready, _)| *unready == validator.node);
+        views.push(ReplicaView {
             node: validator.node.to_string(),
             name: non_empty(&validator.name),
-            state: readiness(row.ready_validators.contains(&validator.node), why.is_some()).name().into(),
-            why,
-        }
-    };
-
-    state.validators.set.iter().map(validator).collect()
+            state: readiness(is_ready, failure.is_some()).name().into(),
+            why: failure.map(|(_, why)| why.clone()),
+        });
+    }
+    views
 }
 
 const fn readiness(is_ready: bool, has_failed: bool) -> Readiness {
@@ -371,6 +380,20 @@ pub struct ScheduledView {
     pub cancellable: bool,
 }
 
+impl ScheduledView {
+    fn of(slot: Slot, scheduled: ScheduledActivation, state: &State) -> Self {
+        Self {
+            digest: scheduled.policy.map(|digest| digest.to_string()),
+            policy: PolicyView::find(scheduled.policy, PolicyState::Scheduled, state),
+            round: scheduled.round.0,
+            from_ms: Some(state.round_start_ms(scheduled.round)),
+            returned: scheduled.is_rollback,
+            emergency: scheduled.emergency,
+            cancellable: state.cancellable(slot).is_some(),
+        }
+    }
+}
+
 impl SlotView {
     fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -378,11 +401,6 @@ impl SlotView {
 
     fn of(slot: Slot, state: &State, rounds: &[RoundRecord]) -> Self {
         let row = &state.slot(slot).row;
-        let view = |digest: Option<Digest>, place: PolicyState| {
-            let (digest, policy) = digest.and_then(|digest| state.policies.get_key_value(&digest))?;
-            Some(PolicyView::of(digest, policy, place, state))
-        };
-
         let scheduled = row.scheduled.and_then(|scheduled| scheduled.policy);
         let shadow = row.shadow.map(|shadow| shadow.policy);
         let used = [row.active, row.previous, scheduled, shadow];
@@ -391,20 +409,12 @@ impl SlotView {
         let has_memories = Slot::OF_ROUNDS.contains(&slot) && state.has(Feature::MemoryBySchema);
 
         Self {
-            active: view(row.active, PolicyState::Active),
-            previous: view(row.previous, PolicyState::Previous),
+            active: PolicyView::find(row.active, PolicyState::Active, state),
+            previous: PolicyView::find(row.previous, PolicyState::Previous, state),
             rolled_back: row.completed_rollback().is_some(),
             staged: staged.map(|(digest, policy)| PolicyView::of(digest, policy, PolicyState::Staged, state)).collect(),
-            shadow: view(shadow, PolicyState::Shadow),
-            scheduled: row.scheduled.map(|scheduled| ScheduledView {
-                digest: scheduled.policy.map(|digest| digest.to_string()),
-                policy: view(scheduled.policy, PolicyState::Scheduled),
-                round: scheduled.round.0,
-                from_ms: Some(state.round_start_ms(scheduled.round)),
-                returned: scheduled.is_rollback,
-                emergency: scheduled.emergency,
-                cancellable: state.cancellable(slot).is_some(),
-            }),
+            shadow: PolicyView::find(shadow, PolicyState::Shadow, state),
+            scheduled: row.scheduled.map(|scheduled| ScheduledView::of(slot, scheduled, state)),
             faults: row.faults.iter().map(|round| SlotFault::of(slot, *round, rounds)).collect(),
             failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, rounds)).collect(),
             faults_total: row.faults_total,
@@ -415,6 +425,13 @@ impl SlotView {
 }
 
 impl PolicyView {
+    /// `None` without a digest, or if the state lacks the policy.
+    fn find(digest: Option<Digest>, place: PolicyState, state: &State) -> Option<Self> {
+        let digest = digest?;
+        let row = state.policies.get(&digest)?;
+        Some(Self::of(&digest, row, place, state))
+    }
+
     fn of(digest: &Digest, row: &PolicyRow, place: PolicyState, state: &State) -> Self {
         let slot = &state.slot(row.slot).row;
         let handover_by = |switch| state.handover_to(row.slot, *digest, row.schema(), switch);

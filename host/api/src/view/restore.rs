@@ -62,15 +62,18 @@ pub struct MissingRoundsView {
 impl MissingRoundsView {
     /// The reports that no admin has confirmed.
     pub fn all(state: &State) -> Vec<Self> {
-        let view = |missing: &MissingRounds| Self {
+        state.missing_rounds().map(|missing| Self::of(missing, state)).collect()
+    }
+
+    fn of(missing: &MissingRounds, state: &State) -> Self {
+        Self {
             node: missing.validator.to_string(),
             name: state.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
             checked_round: missing.checked.0,
             settled_round: missing.settled.0,
             time_ms: missing.time_ms,
             sealed_batch: missing.sealed_batch,
-        };
-        state.missing_rounds().map(view).collect()
+        }
     }
 
     /// The report as a part of a sentence.
@@ -142,57 +145,90 @@ pub struct ChangeAfterBackup {
 impl RestoreStatus {
     /// Reads the report from the state.
     pub fn of(state: &State) -> Self {
-        let view = |report: &RestoreReport| RestoreView {
-            backup_ms: report.backup_ms,
-            restored_ms: report.restored_ms,
-            recovered_until_ms: report.recovered_until_ms,
-            applied: list(state, report, true),
-            lost: list(state, report, false),
-        };
         Self {
-            unconfirmed: state.unconfirmed_restore().map(view),
-            confirmed: state.confirmed_restore().map(view),
+            unconfirmed: state.unconfirmed_restore().map(|report| RestoreView::of(report, state)),
+            confirmed: state.confirmed_restore().map(|report| RestoreView::of(report, state)),
             awaited_supers: state.awaited_supers().iter().map(Super::display_name).collect(),
             missing_rounds: MissingRoundsView::all(state),
         }
     }
 }
 
-fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesAfterBackup> {
-    // A recovered memory that may not fit the points is a loss, and must not also read as a success.
-    let is_lost_memory = |it: &Difference| it.subject == Subject::RewardMemory && !it.is_applied;
-    let lost_memories: Vec<&Difference> = state.restore_differences().filter(|it| is_lost_memory(it)).collect();
-    let is_also_lost = |it: &Difference| {
-        it.is_applied && lost_memories.iter().any(|lost| lost.subject == it.subject && lost.name == it.name)
-    };
+impl RestoreView {
+    fn of(report: &RestoreReport, state: &State) -> Self {
+        Self {
+            backup_ms: report.backup_ms,
+            restored_ms: report.restored_ms,
+            recovered_until_ms: report.recovered_until_ms,
+            applied: list(state, report, true),
+            lost: list(state, report, false),
+        }
+    }
+}
 
-    let mut kinds = BTreeMap::<Subject, (u32, Vec<ChangeAfterBackup>)>::new();
-    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied && !is_also_lost(it)) {
-        let Difference { subject, name, detail, points, .. } = difference;
+impl ChangesAfterBackup {
+    fn new(subject: Subject, count: u32, changes: Vec<ChangeAfterBackup>) -> Self {
+        let examples = changes.iter().take(EXAMPLES).map(|change| change.subject.clone()).collect();
+        Self { kind: subject.name().into(), count, examples, changes }
+    }
+}
+
+impl ChangeAfterBackup {
+    fn of(difference: &Difference, state: &State) -> Self {
         let member = difference.node().and_then(|node| state.members.get(&state.latest_key(&node)));
+        let detail = if is_lost_memory(difference) { LOST_MEMORY_DETAIL } else { difference.detail.as_str() };
 
-        let detail = if is_lost_memory(difference) { LOST_MEMORY_DETAIL } else { detail.as_str() };
-
-        let (count, changes) = kinds.entry(*subject).or_default();
-        *count += 1;
-        changes.push(ChangeAfterBackup {
-            subject: name.clone(),
+        Self {
+            subject: difference.name.clone(),
             name: member.and_then(|member| non_empty(&member.profile.name)),
             detail: non_empty(detail),
-            points: points.map(|points| points.0),
-        });
+            points: difference.points.map(|points| points.0),
+        }
+    }
+
+    /// A change of which only the key or name is known.
+    fn of_example(name: &str) -> Self {
+        Self { subject: name.to_owned(), ..Self::default() }
+    }
+}
+
+/// The changes of one kind. `count` is larger than their number if only examples are known.
+#[derive(Default)]
+struct CountedChanges {
+    count: u32,
+    changes: Vec<ChangeAfterBackup>,
+}
+
+/// The changes that were applied again, or those that were lost, by kind.
+fn list(state: &State, report: &RestoreReport, is_applied: bool) -> Vec<ChangesAfterBackup> {
+    let lost_memories: Vec<&Difference> = state.restore_differences().filter(|it| is_lost_memory(it)).collect();
+
+    let mut kinds = BTreeMap::<Subject, CountedChanges>::new();
+    for difference in state.restore_differences().filter(|it| it.is_applied == is_applied) {
+        // A recovered memory that may not fit the points is a loss, and must not also read as a success.
+        if is_also_lost(difference, &lost_memories) {
+            continue;
+        }
+
+        let kind = kinds.entry(difference.subject).or_default();
+        kind.count += 1;
+        kind.changes.push(ChangeAfterBackup::of(difference, state));
     }
 
     for Finding { subject, count, examples, .. } in report.findings.iter().filter(|it| it.is_applied == is_applied) {
-        let change = |name: &String| ChangeAfterBackup { subject: name.clone(), ..ChangeAfterBackup::default() };
-        kinds.insert(*subject, (*count, examples.iter().map(change).collect()));
+        let changes = examples.iter().map(|name| ChangeAfterBackup::of_example(name)).collect();
+        kinds.insert(*subject, CountedChanges { count: *count, changes });
     }
 
-    let view = |(subject, (count, changes)): (Subject, (u32, Vec<ChangeAfterBackup>))| ChangesAfterBackup {
-        kind: subject.name().into(),
-        count,
-        examples: changes.iter().take(EXAMPLES).map(|change| change.subject.clone()).collect(),
-        changes,
-    };
-    kinds.into_iter().map(view).collect()
+    kinds.into_iter().map(|(subject, kind)| ChangesAfterBackup::new(subject, kind.count, kind.changes)).collect()
+}
+
+fn is_lost_memory(difference: &Difference) -> bool {
+    difference.subject == Subject::RewardMemory && !difference.is_applied
+}
+
+/// Whether a change that was applied is also among the `lost` ones.
+fn is_also_lost(difference: &Difference, lost: &[&Difference]) -> bool {
+    difference.is_applied
+        && lost.iter().any(|other| other.subject == difference.subject && other.name == difference.name)
 }

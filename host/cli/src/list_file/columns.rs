@@ -56,9 +56,21 @@ pub struct Layout {
     id: Option<usize>,
     /// The columns that can switch a row off.
     switches: Vec<usize>,
-    /// Each label's key and column.
-    labels: Vec<(String, usize)>,
+    labels: Vec<LabelColumn>,
     pub notes: Vec<String>,
+}
+
+#[derive(Debug)]
+struct LabelColumn {
+    key: String,
+    column: usize,
+}
+
+/// A column that may become a label without `--labels`.
+struct Candidate<'a> {
+    column: usize,
+    key: &'a str,
+    values: Vec<&'a str>,
 }
 
 impl Layout {
@@ -69,19 +81,9 @@ impl Layout {
         }
 
         let keys: Vec<String> = records.columns.iter().map(|name| key(name)).collect();
-        let find = |option: &str, name: &str| {
-            find_column(&keys, name)?.ok_or_else(|| {
-                let hint = match records.columns.as_slice() {
-                    [] => "the file has only URLs; leave the option out, or add columns and a header".into(),
-                    columns => format!("its further columns are {}", names(columns)),
-                };
-                Failure::usage(format!("{option}: the file has no further column `{name}`"), hint)
-            })
-        };
-
         let id = match options.id_column.as_deref() {
             Some(NONE) => None,
-            Some(name) => Some(find("--id-column", name)?),
+            Some(name) => Some(require_column(records, &keys, "--id-column", name)?),
             None => find_column(&keys, "id")?,
         };
         let switches = keys.iter().enumerate().filter(|(_, key)| is_switch(key));
@@ -91,25 +93,26 @@ impl Layout {
             layout.take_further_columns(records, &keys, list_labels)?;
         } else if options.labels != [NONE] {
             for choice in &options.labels {
-                let (label, column) = choice.split_once('=').unwrap_or((choice, choice));
-                layout.labels.push((key(label), find("--labels", column)?));
+                let (label, name) = choice.split_once('=').unwrap_or((choice, choice));
+                let column = require_column(records, &keys, "--labels", name)?;
+                layout.labels.push(LabelColumn { key: key(label), column });
             }
             layout.check_keys()?;
         }
 
         // An object would be read as an empty cell, and so remove the label.
-        if let Some((key, _)) = layout.labels.iter().find(|(_, at)| records.nested_columns.contains(at)) {
-            return Err(unusable_column(key, "it has objects in place of values"));
+        if let Some(label) = layout.labels.iter().find(|label| records.nested_columns.contains(&label.column)) {
+            return Err(unusable_column(&label.key, "it has objects in place of values"));
         }
         Ok(layout)
     }
 
     fn check_keys(&self) -> Result<(), Failure> {
         let hint = "name up to eight columns; KEY=COLUMN gives a column another key";
-        if self.labels.iter().map(|(key, _)| key).collect::<BTreeSet<_>>().len() < self.labels.len() {
+        if self.labels.iter().map(|label| &label.key).collect::<BTreeSet<_>>().len() < self.labels.len() {
             return Err(Failure::usage("--labels has a key twice", hint));
         }
-        let sample = Labels::new(self.labels.iter().map(|(key, _)| (key.as_str(), "1")));
+        let sample = Labels::new(self.labels.iter().map(|label| (label.key.as_str(), "1")));
         sample.map(drop).map_err(|error| Failure::usage(format!("--labels: {error}"), hint))
     }
 
@@ -121,45 +124,30 @@ impl Layout {
         keys: &[String],
         list_labels: &BTreeSet<String>,
     ) -> Result<(), Failure> {
-        let values = values_by_column(records);
-        let mut further: Vec<_> = keys.iter().zip(&values).enumerate().collect();
-        further.retain(|(at, (key, values))| {
-            let is_nested = records.nested_columns.contains(at);
-            let is_nested_weight = is_nested && *key == WEIGHT;
-            let has_plain_values = !is_nested && !values.is_empty();
-            let is_used = has_plain_values || is_nested_weight || list_labels.contains(*key);
-            is_used && !key.is_empty() && Some(*at) != self.id
-        });
-        let has_too_many = further.len() > LABELS;
+        let candidates = self.candidates(records, keys, list_labels);
+        let has_too_many = candidates.len() > LABELS;
 
         // The required columns come first, so that no other one takes their place.
-        let (required, optional): (Vec<_>, Vec<_>) =
-            further.into_iter().partition(|(_, (key, _))| *key == WEIGHT || list_labels.contains(*key));
-        for (at, (key, values)) in required {
-            // A broken export must not send traffic to the nodes that had the weight 0. A cut file has its own error.
-            let is_cut_off = records.last_row_columns.is_some_and(|columns| columns <= at);
-            if *key == WEIGHT && values.is_empty() && !records.nested_columns.contains(&at) && !is_cut_off {
-                let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
-                return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
-            }
-            if let Some(why) = why_no_label(key, values) {
-                return Err(unusable_column(key, &why));
-            }
-            self.add_label(keys, key, at)?;
+        let (required, optional): (Vec<_>, Vec<_>) = candidates
+            .into_iter()
+            .partition(|candidate| candidate.key == WEIGHT || list_labels.contains(candidate.key));
+        for candidate in required {
+            check_required(&candidate, records)?;
+            self.add_label(keys, candidate.key, candidate.column)?;
         }
 
         let mut left_out = Vec::new();
-        for (at, (key, values)) in optional {
-            let is_wanted = !has_too_many || USUAL_LABELS.contains(&key.as_str());
+        for Candidate { column, key, values } in optional {
+            let is_wanted = !has_too_many || USUAL_LABELS.contains(&key);
             if !is_wanted || self.labels.len() >= LABELS {
                 left_out.push(key);
-            } else if let Some(why) = why_no_label(key, values) {
+            } else if let Some(why) = why_no_label(key, &values) {
                 self.notes.push(format!("the column {} is no label, because {why}", names(&[key])));
             } else {
-                self.add_label(keys, key, at)?;
+                self.add_label(keys, key, column)?;
             }
         }
-        self.labels.sort_by_key(|(_, at)| *at);
+        self.labels.sort_by_key(|label| label.column);
 
         if !left_out.is_empty() {
             let left_out = names(&left_out);
@@ -172,20 +160,40 @@ impl Layout {
         Ok(())
     }
 
+    fn candidates<'a>(
+        &self,
+        records: &'a Records,
+        keys: &'a [String],
+        list_labels: &BTreeSet<String>,
+    ) -> Vec<Candidate<'a>> {
+        let mut candidates = Vec::new();
+        for (column, (key, values)) in keys.iter().zip(values_by_column(records)).enumerate() {
+            let is_nested = records.nested_columns.contains(&column);
+            let is_nested_weight = is_nested && key == WEIGHT;
+            let has_plain_values = !is_nested && !values.is_empty();
+            let is_used = has_plain_values || is_nested_weight || list_labels.contains(key);
+
+            if is_used && !key.is_empty() && Some(column) != self.id {
+                candidates.push(Candidate { column, key, values });
+            }
+        }
+        candidates
+    }
+
     /// Fails if another column has the same key.
     fn add_label(&mut self, keys: &[String], key: &str, column: usize) -> Result<(), Failure> {
         find_column(keys, key)?;
-        self.labels.push((key.into(), column));
+        self.labels.push(LabelColumn { key: key.into(), column });
         Ok(())
     }
 
     pub fn label_keys(&self) -> Vec<String> {
-        self.labels.iter().map(|(key, _)| key.clone()).collect()
+        self.labels.iter().map(|label| label.key.clone()).collect()
     }
 
     /// The keys of the labels in this column and in later ones.
     pub fn keys_from(&self, column: usize) -> Vec<String> {
-        self.labels.iter().filter(|(_, at)| *at >= column).map(|(key, _)| key.clone()).collect()
+        self.labels.iter().filter(|label| label.column >= column).map(|label| label.key.clone()).collect()
     }
 
     /// Whether a row is switched on, as it is by an empty cell. `None` if a value means neither yes nor no.
@@ -216,8 +224,29 @@ impl Layout {
     }
 
     pub fn labels(&self, record: &Record) -> Vec<(String, String)> {
-        let label = |(key, at): &(String, usize)| Some((key.clone(), label_value(key, cell(record, *at)?)));
-        self.labels.iter().filter_map(label).collect()
+        let mut labels = Vec::new();
+        for LabelColumn { key, column } in &self.labels {
+            if let Some(value) = cell(record, *column) {
+                labels.push((key.clone(), label_value(key, value)));
+            }
+        }
+        labels
+    }
+}
+
+/// Fails if a column that must become a label cannot be one.
+fn check_required(candidate: &Candidate<'_>, records: &Records) -> Result<(), Failure> {
+    // A broken export must not send traffic to the nodes that had the weight 0. A cut file has its own error.
+    let is_empty = candidate.values.is_empty() && !records.nested_columns.contains(&candidate.column);
+    let is_cut_off = records.last_row_columns.is_some_and(|columns| columns <= candidate.column);
+    if candidate.key == WEIGHT && is_empty && !is_cut_off {
+        let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
+        return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
+    }
+
+    match why_no_label(candidate.key, &candidate.values) {
+        Some(why) => Err(unusable_column(candidate.key, &why)),
+        None => Ok(()),
     }
 }
 
@@ -249,6 +278,19 @@ fn find_column(keys: &[String], name: &str) -> Result<Option<usize>, Failure> {
     if found.next().is_some() { Err(repeated_column(&wanted)) } else { Ok(first) }
 }
 
+/// Finds the column that an option names.
+fn require_column(records: &Records, keys: &[String], option: &str, name: &str) -> Result<usize, Failure> {
+    if let Some(column) = find_column(keys, name)? {
+        return Ok(column);
+    }
+
+    let hint = match records.columns.as_slice() {
+        [] => "the file has only URLs; leave the option out, or add columns and a header".into(),
+        columns => format!("its further columns are {}", names(columns)),
+    };
+    Err(Failure::usage(format!("{option}: the file has no further column `{name}`"), hint))
+}
+
 fn unusable_column(key: &str, why: &str) -> Failure {
     let message = format!("the column {} cannot be a label, because {why}", names(&[key]));
     Failure::new(message, "correct the column, or choose the labels with --labels COLUMN,COLUMN")
@@ -268,25 +310,35 @@ fn label_value(key: &str, cell: &str) -> String {
 
 /// Why a column becomes a label only on request. A single unusual value does not take a label from all members.
 fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
-    let is_mostly = |has: &dyn Fn(&str) -> bool| values.iter().filter(|value| has(value)).count() * 2 > values.len();
-    let error = |value: &str| match whole_number(value) {
-        Err(error) if key == WEIGHT => Some(error.to_string()),
-        Ok(_) | Err(_) => Labels::new([(key, label_value(key, value))]).err().map(|error| error.to_string()),
-    };
-
     if values.iter().any(|value| has_mail_address(value)) {
         Some("it has e-mail addresses, and labels are public".into())
-    } else if is_mostly(&has_time_of_day) {
+    } else if is_true_for_most(values, has_time_of_day) {
         Some("it has times, which would change the nodes at every sync".into())
-    } else if is_mostly(&|value| error(value).is_some()) {
-        values.iter().find_map(|value| error(value))
+    } else if is_true_for_most(values, |value| why_invalid(key, value).is_some()) {
+        values.iter().find_map(|value| why_invalid(key, value))
     } else {
         None
     }
 }
 
+fn is_true_for_most(values: &[&str], test: impl Fn(&str) -> bool) -> bool {
+    values.iter().filter(|value| test(value)).count() * 2 > values.len()
+}
+
+/// Why a label with this key cannot have this value.
+fn why_invalid(key: &str, value: &str) -> Option<String> {
+    match whole_number(value) {
+        Err(error) if key == WEIGHT => Some(error.to_string()),
+        Ok(_) | Err(_) => Labels::new([(key, label_value(key, value))]).err().map(|error| error.to_string()),
+    }
+}
+
 /// Whether a text is like `2027-01-31T22:00Z` or `31.01.2027 22:00`.
 fn has_time_of_day(text: &str) -> bool {
-    let is_clock = |part: &[u8]| matches!(part, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
-    text.contains(['-', '/', '.']) && text.as_bytes().windows(4).any(is_clock) && !text.contains("://")
+    text.contains(['-', '/', '.']) && text.as_bytes().windows(4).any(is_hour_and_minute) && !text.contains("://")
+}
+
+/// Whether four bytes are like `2:00`.
+fn is_hour_and_minute(bytes: &[u8]) -> bool {
+    matches!(bytes, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9'])
 }

@@ -58,43 +58,73 @@ enum Mismatch {
     },
 }
 
+/// A line that is not the header.
+struct RejectedLine {
+    line: Line,
+    why: Mismatch,
+}
+
+impl RejectedLine {
+    /// Whether this line is more like a header than the other: by its time column, and then by its number of cells.
+    fn is_closer_than(&self, other: &Self) -> bool {
+        (self.has_time_column(), self.line.cells.len()) > (other.has_time_column(), other.line.cells.len())
+    }
+
+    fn has_time_column(&self) -> bool {
+        self.why != Mismatch::Time && !self.line.is_comment()
+    }
+
+    fn is_partial_header(&self) -> bool {
+        matches!(self.why, Mismatch::Node | Mismatch::Status)
+    }
+}
+
 impl Layout {
     /// Finds the header, or else the first row.
     pub fn find(sheet: &Sheet, options: &TraceOptions) -> Result<(Line, Self), Failure> {
-        let mut closest: Option<((bool, usize), Line, Mismatch)> = None;
+        let mut closest: Option<RejectedLine> = None;
         for line in sheet.lines() {
             let is_numbered_row = numbered_time(&line, options).is_some_and(|cell| !is_name(cell));
             if is_numbered_row && !line.is_comment() {
-                let layout = Self::of_row(&line.cells, options);
-                return layout.map_err(|why| no_columns(&line, &why, false).at(sheet.location())).map(|it| (line, it));
+                return Self::without_header(sheet, line, options);
             }
 
-            let first_row = || sheet.line_after(&line).map(|row| row.cells).unwrap_or_default();
-            match Self::of_header(&Header::new(&line.cells), first_row, options) {
-                Ok(layout) => return layout.reject_rows_above(sheet, &line).map(|()| (line, layout)),
+            match Self::of_header(&Header::new(&line.cells), || cells_after(sheet, &line), options) {
+                Ok(layout) => {
+                    layout.reject_rows_above(sheet, &line)?;
+                    return Ok((line, layout));
+                }
                 Err(why) => {
-                    let likeness = (why != Mismatch::Time && !line.is_comment(), line.cells.len());
-                    if closest.as_ref().is_none_or(|(best, ..)| likeness > *best) {
-                        closest = Some((likeness, line, why));
+                    let rejected = RejectedLine { line, why };
+                    if closest.as_ref().is_none_or(|best| rejected.is_closer_than(best)) {
+                        closest = Some(rejected);
                     }
                 }
             }
         }
 
         // Below an unknown header, the cells of a row could mean anything, such as `1` for an error.
-        let has_partial_header = matches!(closest, Some((_, _, Mismatch::Node | Mismatch::Status)));
-        let first = if has_partial_header { None } else { sheet.lines().find(|line| !line.is_comment()) };
-        let failure = match (first, closest) {
-            (Some(line), _) if line.cells.iter().any(|cell| is_time(cell)) && line.cells.len() > 2 => {
-                match Self::of_row(&line.cells, options) {
-                    Ok(layout) => return Ok((line, layout)),
-                    Err(why) => no_columns(&line, &why, false),
-                }
-            }
-            (_, Some((_, line, why))) => no_columns(&line, &why, true),
-            (_, None) => Failure::new("the file has no header and no rows", "export it again"),
+        let has_partial_header = closest.as_ref().is_some_and(RejectedLine::is_partial_header);
+        if !has_partial_header
+            && let Some(first) = sheet.lines().find(|line| !line.is_comment())
+            && first.cells.iter().any(|cell| is_time(cell))
+            && first.cells.len() > 2
+        {
+            return Self::without_header(sheet, first, options);
+        }
+
+        let failure = match closest {
+            Some(RejectedLine { line, why }) => no_columns(&line, &why, true),
+            None => Failure::new("the file has no header and no rows", "export it again"),
         };
         Err(failure.at(sheet.location()))
+    }
+
+    fn without_header(sheet: &Sheet, first_row: Line, options: &TraceOptions) -> Result<(Line, Self), Failure> {
+        match Self::of_row(&first_row.cells, options) {
+            Ok(layout) => Ok((first_row, layout)),
+            Err(why) => Err(no_columns(&first_row, &why, false).at(sheet.location())),
+        }
     }
 
     fn of_header(
@@ -119,15 +149,7 @@ impl Layout {
             None => choose(header, "--status-column", options.status_column.as_slice())?.pop(),
         };
 
-        let periods = [(UP_FROM, UP_UNTIL, true), (DOWN_FROM, DOWN_UNTIL, false)].into_iter().find_map(|names| {
-            Some(Shape::Periods {
-                start: header.times_named(names.0)?,
-                end: header.times_named(names.1)?,
-                is_up: names.2,
-            })
-        });
-
-        let mut shape = match periods {
+        let mut shape = match Shape::of_periods(header) {
             Some(periods) if status.is_none() && options.time_column.is_empty() => {
                 if nodes.is_empty() {
                     nodes.push(header.find(RARE_NODE).ok_or(Mismatch::Node)?);
@@ -166,15 +188,10 @@ impl Layout {
         let mut nodes = choose(&header, "--node-column", &options.node_column)?;
         let mut status = choose(&header, "--status-column", options.status_column.as_slice())?.pop();
 
-        let only = |used: &[usize], fits: &dyn Fn(&str) -> bool| {
-            let mut fitting = cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && fits(cell));
-            fitting.next().map(|(at, _)| at).filter(|_| fitting.next().is_none())
-        };
-
         let mut used: Vec<usize> = nodes.iter().copied().chain(status).collect();
         let time = if options.time_column.is_empty() {
-            let date = only(&used, &is_time).ok_or(Mismatch::Time)?;
-            let time_of_day = only(&used, &is_time_of_day);
+            let date = only_fitting_cell(cells, &used, is_time).ok_or(Mismatch::Time)?;
+            let time_of_day = only_fitting_cell(cells, &used, is_time_of_day);
             TimeColumn { position: time_of_day.unwrap_or(date), unit: None, date: time_of_day.map(|_| date) }
         } else {
             time_column(&header, options)?
@@ -183,11 +200,12 @@ impl Layout {
 
         let is_list = !nodes.is_empty() && used.len() == cells.len();
         if status.is_none() && !is_list {
-            status = only(&used, &|cell| status::is_up_or_down(cell) || used.len() + 1 == cells.len());
+            let is_one_left = used.len() + 1 == cells.len();
+            status = only_fitting_cell(cells, &used, |cell| status::is_up_or_down(cell) || is_one_left);
             used.push(status.ok_or(Mismatch::Status)?);
         }
         if nodes.is_empty() {
-            nodes.push(only(&used, &|cell| !cell.is_empty()).ok_or(Mismatch::Node)?);
+            nodes.push(only_fitting_cell(cells, &used, |cell| !cell.is_empty()).ok_or(Mismatch::Node)?);
         }
 
         let shape = Shape::Long { time, status };
@@ -205,14 +223,10 @@ impl Layout {
     /// Lines above the header are skipped as titles, but sorting a file moves its header among the rows.
     fn reject_rows_above(&self, sheet: &Sheet, header: &Line) -> Result<(), Failure> {
         let Shape::Long { time, status: Some(status) } = &self.shape else { return Ok(()) };
-        let is_row = |line: &Line| {
-            let has = |at: usize, fits: fn(&str) -> bool| line.cells.get(at).is_some_and(|cell| fits(cell));
-            !line.is_comment()
-                && has(time.date.unwrap_or(time.position), is_time)
-                && has(*status, status::is_up_or_down)
-        };
+        let time_position = time.date.unwrap_or(time.position);
 
-        match (1..header.number).filter_map(|number| sheet.line(number, header.separator)).find(is_row) {
+        let mut lines_above = (1..header.number).filter_map(|number| sheet.line(number, header.separator));
+        match lines_above.find(|line| is_check(line, time_position, *status)) {
             Some(row) => Err(Failure::new("this row is above the header", "move the header to the first line")
                 .at(format!("{}:{}", sheet.location(), row.number))),
             None => Ok(()),
@@ -221,6 +235,19 @@ impl Layout {
 }
 
 impl Shape {
+    /// Periods of uptime, or else outages, if the header has columns for their start and end.
+    fn of_periods(header: &Header<'_>) -> Option<Self> {
+        if let Some(start) = header.times_named(UP_FROM)
+            && let Some(end) = header.times_named(UP_UNTIL)
+        {
+            return Some(Self::Periods { start, end, is_up: true });
+        }
+
+        let start = header.times_named(DOWN_FROM)?;
+        let end = header.times_named(DOWN_UNTIL)?;
+        Some(Self::Periods { start, end, is_up: false })
+    }
+
     fn of_checks(
         header: &Header<'_>,
         time: TimeColumn,
@@ -228,8 +255,8 @@ impl Shape {
         status: Option<usize>,
     ) -> Result<Self, Mismatch> {
         let times = time.positions();
-        let is_other = |(at, name): &(usize, &String)| !name.is_empty() && !times.contains(at) && !nodes.contains(at);
-        let others: Vec<(usize, &String)> = header.cells.iter().enumerate().filter(is_other).collect();
+        let mut others: Vec<(usize, &String)> = header.cells.iter().enumerate().collect();
+        others.retain(|(at, name)| !name.is_empty() && !times.contains(at) && !nodes.contains(at));
 
         if !nodes.is_empty() {
             // Any further column could be a status under another name.
@@ -252,13 +279,36 @@ impl Shape {
     }
 }
 
+/// The cells of the next row; empty if there is none.
+fn cells_after(sheet: &Sheet, line: &Line) -> Vec<String> {
+    sheet.line_after(line).map(|row| row.cells).unwrap_or_default()
+}
+
+/// The position of the unused cell that fits; `None` unless there is exactly one.
+fn only_fitting_cell(cells: &[String], used: &[usize], fits: impl Fn(&str) -> bool) -> Option<usize> {
+    let mut fitting = cells.iter().enumerate().filter(|(at, cell)| !used.contains(at) && fits(cell));
+    let (first, _) = fitting.next()?;
+    fitting.next().is_none().then_some(first)
+}
+
+/// Whether a line has a time and a status at these positions.
+fn is_check(line: &Line, time_position: usize, status_position: usize) -> bool {
+    !line.is_comment()
+        && line.cells.get(time_position).is_some_and(|cell| is_time(cell))
+        && line.cells.get(status_position).is_some_and(|cell| status::is_up_or_down(cell))
+}
+
 fn choose<'a>(
     header: &Header<'_>,
     option: &'static str,
     names: impl IntoIterator<Item = &'a String>,
 ) -> Result<Vec<usize>, Mismatch> {
-    let position = |name: &String| header.choose(name).ok_or_else(|| Mismatch::Choice { option, name: name.clone() });
-    names.into_iter().map(position).collect()
+    let mut positions = Vec::new();
+    for name in names {
+        let position = header.choose(name).ok_or_else(|| Mismatch::Choice { option, name: name.clone() })?;
+        positions.push(position);
+    }
+    Ok(positions)
 }
 
 fn time_column(header: &Header<'_>, options: &TraceOptions) -> Result<TimeColumn, Mismatch> {

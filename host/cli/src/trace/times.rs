@@ -91,38 +91,34 @@ impl Clock {
     /// The time of a row, ms.
     pub fn read(&mut self, row: &Row<'_>, column: &TimeColumn) -> Result<u64, Failure> {
         let text = row.cell(column.position);
-        let wrong = |why: &str| Failure::new(format!("{} {why}", quote(text)), TIME_HINT);
         if text.is_empty() {
             return Err(Failure::new("the row has no time", "add the time, or delete the row"));
         }
 
-        let count = || text.parse::<u64>().ok().or_else(|| whole_number(text).ok()?.try_into().ok());
         let time_ms = if let Some(unit) = column.unit
-            && let Some(count) = count()
+            && let Some(count) = parse_count(text)
         {
-            let unit_ms = match unit {
-                Unit::Round => self.round_ms,
-                Unit::Ms(ms) => ms,
-            };
-            self.unit_ms = Some(unit_ms);
-            count.checked_mul(unit_ms).filter(|ms| *ms <= MAX_COUNT_MS).ok_or_else(|| wrong("is too large"))?
+            self.read_count(count, unit).ok_or_else(|| wrong_time(text, "is too large"))?
         } else {
-            self.read_date(text, column.date.map(|date| row.cell(date))).map_err(|failure| {
-                let may_be_count = column.unit.is_some() && !text.contains(['/', ':']);
-                let is_plain = plain::check(text, 60).is_ok();
-                match whole_number(text) {
-                    Err(problem) if may_be_count && is_plain => {
-                        Failure::new(problem.to_string(), "write a whole number, such as 1200")
-                    }
-                    Ok(_) | Err(_) => failure,
-                }
-            })?
+            let day = column.date.map(|date| row.cell(date));
+            self.read_date(text, day).map_err(|failure| invalid_count(text, column).unwrap_or(failure))?
         };
 
         if self.has_read_date && self.unit_ms.is_some() {
-            return Err(wrong("does not fit the times before it: dates and counts are mixed"));
+            return Err(wrong_time(text, "does not fit the times before it: dates and counts are mixed"));
         }
         Ok(time_ms)
+    }
+
+    /// Converts a count to ms; `None` if it is too large.
+    fn read_count(&mut self, count: u64, unit: Unit) -> Option<u64> {
+        let unit_ms = match unit {
+            Unit::Round => self.round_ms,
+            Unit::Ms(ms) => ms,
+        };
+        self.unit_ms = Some(unit_ms);
+
+        count.checked_mul(unit_ms).filter(|ms| *ms <= MAX_COUNT_MS)
     }
 
     /// Reads a date with its time, or a Unix time. With `day`, the text may be only a time of day.
@@ -135,20 +131,25 @@ impl Clock {
 
         let joined = day.filter(|_| !is_time(text)).map(|day| format!("{day} {text}"));
         let text = joined.as_deref().unwrap_or(text);
-        time_ms(text, self.date_order).ok_or_else(|| {
-            let fits = |order| time_ms(text, Some(order)).is_some();
-            let hint = match (fits(DateOrder::Dmy), fits(DateOrder::Mdy)) {
-                (true, true) => "add --date-order dmy or --date-order mdy",
-                (true, false) => "add --date-order dmy",
-                (false, true) => "add --date-order mdy",
-                (false, false) => return Failure::new(format!("{} is not a time", quote(text)), TIME_HINT),
-            };
-            let why = match self.date_order {
-                Some(_) => "does not have the order of --date-order",
-                None => "has a format that begins with the day or the month, depending on the region",
-            };
-            Failure::new(format!("{} {why}", quote(text)), hint)
-        })
+        time_ms(text, self.date_order).ok_or_else(|| self.invalid_date(text))
+    }
+
+    /// The failure for a text that is not a date. It suggests the orders in which the text is one.
+    fn invalid_date(&self, text: &str) -> Failure {
+        let fits_dmy = time_ms(text, Some(DateOrder::Dmy)).is_some();
+        let fits_mdy = time_ms(text, Some(DateOrder::Mdy)).is_some();
+        let hint = match (fits_dmy, fits_mdy) {
+            (true, true) => "add --date-order dmy or --date-order mdy",
+            (true, false) => "add --date-order dmy",
+            (false, true) => "add --date-order mdy",
+            (false, false) => return wrong_time(text, "is not a time"),
+        };
+
+        let why = match self.date_order {
+            Some(_) => "does not have the order of --date-order",
+            None => "has a format that begins with the day or the month, depending on the region",
+        };
+        Failure::new(format!("{} {why}", quote(text)), hint)
     }
 
     /// Fails if all times were read as Unix times of the 2030s, although they look like dates with an hour.
@@ -163,10 +164,34 @@ impl Clock {
     }
 }
 
+fn wrong_time(text: &str, why: &str) -> Failure {
+    Failure::new(format!("{} {why}", quote(text)), TIME_HINT)
+}
+
+fn parse_count(text: &str) -> Option<u64> {
+    text.parse::<u64>().ok().or_else(|| whole_number(text).ok()?.try_into().ok())
+}
+
+/// The failure for a text that seems to be meant as a count, but is not a whole number.
+fn invalid_count(text: &str, column: &TimeColumn) -> Option<Failure> {
+    let may_be_count = column.unit.is_some() && !text.contains(['/', ':']);
+    let is_plain = plain::check(text, 60).is_ok();
+    if !may_be_count || !is_plain {
+        return None;
+    }
+
+    let problem = whole_number(text).err()?;
+    Some(Failure::new(problem.to_string(), "write a whole number, such as 1200"))
+}
+
 fn time_ms(text: &str, order: Option<DateOrder>) -> Option<u64> {
-    let compact = || compact_time(text).and_then(utc_ms);
-    let preferred = if order == Some(DateOrder::Ymd) { compact() } else { None };
-    preferred.or_else(|| unix_ms(text)).or_else(compact).or_else(|| date_ms(text, order))
+    // Ten digits can be a Unix time as well as a date with an hour.
+    let from_digits = if order == Some(DateOrder::Ymd) {
+        compact_ms(text).or_else(|| unix_ms(text))
+    } else {
+        unix_ms(text).or_else(|| compact_ms(text))
+    };
+    from_digits.or_else(|| date_ms(text, order))
 }
 
 /// A Unix time from 1973 to 2286. Its number of digits shows whether it counts s, ms, µs or ns.
@@ -194,44 +219,68 @@ fn compact_time(text: &str) -> Option<DateTime> {
     time.flatten().filter(|time| (1970..2100).contains(&time.year()))
 }
 
+fn compact_ms(text: &str) -> Option<u64> {
+    compact_time(text).and_then(utc_ms)
+}
+
 fn utc_ms(time: DateTime) -> Option<u64> {
     Offset::UTC.to_timestamp(time).ok()?.as_millisecond().try_into().ok()
 }
 
 fn date_ms(text: &str, order: Option<DateOrder>) -> Option<u64> {
-    // Go writes the name of the zone after its offset: `+0100 CET`.
-    let has_offset = |rest: &str| rest.rsplit_once(' ').is_some_and(|(_, offset)| offset.starts_with(['+', '-']));
-    let text = text.rsplit_once(' ').map(|(rest, _)| rest).filter(|rest| has_offset(rest)).unwrap_or(text);
+    let text = without_zone_name(text);
     if let Some(time) = parse_with_offset(text) {
         return time.as_millisecond().try_into().ok();
     }
-    let text = text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")).unwrap_or(text).trim_end();
-    utc_ms(civil_time(text, order)?)
+
+    let civil = text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")).unwrap_or(text).trim_end();
+    utc_ms(civil_time(civil, order)?)
+}
+
+/// Go writes the name of the zone after its offset: `+0100 CET`.
+fn without_zone_name(text: &str) -> &str {
+    if let Some((rest, _)) = text.rsplit_once(' ')
+        && let Some((_, offset)) = rest.rsplit_once(' ')
+        && offset.starts_with(['+', '-'])
+    {
+        return rest;
+    }
+    text
 }
 
 /// A date with an optional time of day. Without an order, only formats with one meaning are read.
 fn civil_time(text: &str, order: Option<DateOrder>) -> Option<DateTime> {
-    text.parse().ok().or_else(|| {
-        let (date, time) = match text.split_once(':') {
-            Some((head, _)) => text.split_at_checked(head.rfind(' ')?)?,
-            None => (text, "0:00"),
-        };
-        let date = date.trim_end_matches([' ', ',']);
+    if let Ok(time) = text.parse::<DateTime>() {
+        return Some(time);
+    }
 
-        let parse = |text: &str, formats: &[&str]| {
-            formats.iter().filter_map(|format| Date::strptime(format, text).ok()).find(|date| date.year() >= 1970)
-        };
-        let with_slashes = || date.replace(['.', '-'], "/");
-        let ordered = match order {
-            Some(DateOrder::Dmy) => parse(&with_slashes(), &["%d/%m/%Y", "%d/%m/%y"]),
-            Some(DateOrder::Mdy) => parse(&with_slashes(), &["%m/%d/%Y", "%m/%d/%y"]),
-            Some(DateOrder::Ymd) => parse(&with_slashes(), &["%Y/%m/%d", "%y/%m/%d"]),
-            None => parse(date, &["%d.%m.%Y"]),
-        };
+    let (day, time) = match text.split_once(':') {
+        Some((head, _)) => text.split_at_checked(head.rfind(' ')?)?,
+        None => (text, "0:00"),
+    };
+    let date = civil_date(day.trim_end_matches([' ', ',']), order)?;
+    Some(date.to_datetime(time_of_day(time)?))
+}
 
-        let formats = ["%Y-%m-%d", "%Y/%m/%d", "%d-%b-%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"];
-        Some(ordered.or_else(|| parse(date, &formats))?.to_datetime(time_of_day(time)?))
-    })
+fn civil_date(text: &str, order: Option<DateOrder>) -> Option<Date> {
+    let ordered = match order {
+        Some(DateOrder::Dmy) => parse_date(&with_slashes(text), &["%d/%m/%Y", "%d/%m/%y"]),
+        Some(DateOrder::Mdy) => parse_date(&with_slashes(text), &["%m/%d/%Y", "%m/%d/%y"]),
+        Some(DateOrder::Ymd) => parse_date(&with_slashes(text), &["%Y/%m/%d", "%y/%m/%d"]),
+        None => parse_date(text, &["%d.%m.%Y"]),
+    };
+
+    let formats = ["%Y-%m-%d", "%Y/%m/%d", "%d-%b-%Y", "%d %b %Y", "%d %B %Y", "%b %d, %Y", "%B %d, %Y"];
+    ordered.or_else(|| parse_date(text, &formats))
+}
+
+fn with_slashes(date: &str) -> String {
+    date.replace(['.', '-'], "/")
+}
+
+/// Uses the first format that gives a date since 1970.
+fn parse_date(text: &str, formats: &[&str]) -> Option<Date> {
+    formats.iter().filter_map(|format| Date::strptime(format, text).ok()).find(|date| date.year() >= 1970)
 }
 
 fn time_of_day(text: &str) -> Option<Time> {

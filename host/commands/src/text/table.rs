@@ -60,8 +60,7 @@ impl Columns {
 
     fn text_within(&self, width: Option<usize>) -> String {
         let count = self.rows.iter().map(Vec::len).max().unwrap_or_default();
-        let cells = |at: usize| self.rows.iter().map(|row| row.get(at).cloned().unwrap_or_default()).collect();
-        let mut columns: Vec<Column> = (0..count).map(|at| Column::new(cells(at))).collect();
+        let mut columns: Vec<Column> = (0..count).map(|at| self.column(at)).collect();
         let hidden = width.map(|width| fit(&mut columns, width, self.dispensable)).unwrap_or_default();
 
         let mut text: String = (0..self.rows.len()).map(|at| row_text(&columns, at)).collect();
@@ -72,6 +71,11 @@ impl Columns {
             text.extend(wrap_with_indent(&remark, width, 1).into_iter().map(|line| line + "\n"));
         }
         text
+    }
+
+    fn column(&self, at: usize) -> Column {
+        let cells = self.rows.iter().map(|row| row.get(at).cloned().unwrap_or_default());
+        Column::new(cells.collect())
     }
 }
 
@@ -92,16 +96,33 @@ impl Column {
         widest(self.values()) > SHORT_WIDTH || self.values().any(|value| value.split(' ').count() > 2)
     }
 
-    /// The least width in which the column is still easy to read. A heading may take two lines.
+    /// The least width in which the column is still easy to read.
     fn min_width(&self) -> usize {
+        let heading_width = self.min_heading_width();
+        let values_width = widest(self.values());
+        if !self.has_texts() {
+            return values_width.max(heading_width);
+        }
+
+        let words = self.values().flat_map(str::split_whitespace).filter(|word| text_width(word) <= WORD_WIDTH);
+        widest(words).max(TEXT_WIDTH.min(values_width)).max(heading_width)
+    }
+
+    /// A heading may take two lines.
+    fn min_heading_width(&self) -> usize {
         let heading = self.heading();
         let halves = heading.match_indices(' ').map(|(at, _)| heading.split_at(at));
-        let heading = halves.map(|(a, b)| widest([a, b.trim_start()].into_iter())).min().unwrap_or(text_width(heading));
-        if !self.has_texts() {
-            return widest(self.values()).max(heading);
+        let widths = halves.map(|(first, second)| text_width(first).max(text_width(second.trim_start())));
+        widths.min().unwrap_or(text_width(heading))
+    }
+
+    /// The cell of a row, wrapped to the column's width.
+    fn cell_lines(&self, row: usize) -> Vec<String> {
+        match self.cells.get(row) {
+            Some(cell) if text_width(cell) > self.width => wrap_with_indent(cell, self.width, 0),
+            Some(cell) => vec![cell.clone()],
+            None => Vec::new(),
         }
-        let words = self.values().flat_map(str::split_whitespace).filter(|word| text_width(word) <= WORD_WIDTH);
-        widest(words).max(TEXT_WIDTH.min(widest(self.values()))).max(heading)
     }
 }
 
@@ -114,15 +135,18 @@ fn excess(widths: impl Iterator<Item = usize>, width: usize) -> usize {
     widths.map(|width| width + GAP).sum::<usize>().saturating_sub(width + GAP)
 }
 
+fn current_excess(columns: &[Column], width: usize) -> usize {
+    excess(columns.iter().map(|column| column.width), width)
+}
+
 /// Narrows the columns to `width`, if possible. Returns the headings of those that had values and were removed.
 fn fit(columns: &mut Vec<Column>, width: usize, dispensable: &[&str]) -> Vec<String> {
-    let excess_of = |columns: &[Column]| excess(columns.iter().map(|column| column.width), width);
-    if excess_of(columns) > 0 {
+    if current_excess(columns, width) > 0 {
         for column in columns.iter_mut() {
             *column = Column::new(column.cells.iter().map(String::as_str).map(shorten_keys).collect());
         }
     }
-    if excess_of(columns) > 0 {
+    if current_excess(columns, width) > 0 {
         columns.retain(|column| column.values().any(|value| value != NONE));
     }
 
@@ -133,51 +157,64 @@ fn fit(columns: &mut Vec<Column>, width: usize, dispensable: &[&str]) -> Vec<Str
         hidden.splice(..0, columns.remove(at).cells.into_iter().take(1));
     }
 
-    let min_widths: Vec<usize> = columns.iter().map(Column::min_width).collect();
-    for _ in 0..excess_of(columns) {
-        let spare = |(column, min): &(&mut Column, &usize)| column.width.saturating_sub(**min);
-        let loosest = columns.iter_mut().zip(&min_widths).filter(|pair| spare(pair) > 0).max_by_key(spare);
-        let Some((column, _)) = loosest else { break };
-        column.width -= 1;
-    }
+    narrow(columns, width);
     hidden
 }
 
+/// Takes the excess, one character at a time, from the column that is furthest above its least width.
+fn narrow(columns: &mut [Column], width: usize) {
+    let min_widths: Vec<usize> = columns.iter().map(Column::min_width).collect();
+    for _ in 0..current_excess(columns, width) {
+        let loosest = columns
+            .iter_mut()
+            .zip(min_widths.iter().copied())
+            .filter(|(column, min_width)| column.width > *min_width)
+            .max_by_key(|(column, min_width)| column.width - *min_width);
+        let Some((column, _)) = loosest else { break };
+        column.width -= 1;
+    }
+}
+
 fn next_to_hide(columns: &[Column], dispensable: &[&str]) -> Option<usize> {
-    let position = |heading: &&str| columns.iter().position(|column| column.heading() == *heading);
-    let last_short = || columns.iter().rposition(|column| !column.has_texts()).filter(|at| *at > 0);
-    dispensable.iter().find_map(position).or_else(last_short)
+    for heading in dispensable {
+        if let Some(at) = columns.iter().position(|column| column.heading() == *heading) {
+            return Some(at);
+        }
+    }
+
+    let last_short = columns.iter().rposition(|column| !column.has_texts());
+    last_short.filter(|at| *at > 0)
 }
 
 /// The text with the first digits of each key and digest in it.
 fn shorten_keys(text: &str) -> String {
-    let shorten = |word: &str| {
-        let rest = word.trim_start_matches(|c: char| c.is_ascii_hexdigit());
-        let is_key = word.len() - rest.len() == 64;
-        if is_key { format!("{word:.SHORT_DIGITS$}…{rest}") } else { word.to_owned() }
-    };
     let words = text.split_inclusive(|c: char| !c.is_ascii_alphanumeric());
-    let short: String = words.map(shorten).collect();
+    let short: String = words.map(shorten_if_key).collect();
     if short == text { short } else { short.replace("sha256:", "") }
 }
 
-fn row_text(columns: &[Column], at: usize) -> String {
-    let lines_of = |column: &Column| match column.cells.get(at) {
-        Some(cell) if text_width(cell) > column.width => wrap_with_indent(cell, column.width, 0),
-        cell => cell.cloned().into_iter().collect(),
-    };
-    let cells: Vec<Vec<String>> = columns.iter().map(lines_of).collect();
+fn shorten_if_key(word: &str) -> String {
+    let rest = word.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+    let is_key = word.len() - rest.len() == 64;
+    if is_key { format!("{word:.SHORT_DIGITS$}…{rest}") } else { word.to_owned() }
+}
 
-    let line_text = |line: usize| {
-        let mut text = String::new();
-        for (column, lines) in columns.iter().zip(&cells) {
-            let part = lines.get(line).map_or("", String::as_str);
-            text.push_str(part);
-            text.push_str(&" ".repeat((column.width + GAP).saturating_sub(text_width(part))));
-        }
-        format!("{}\n", text.trim_end())
-    };
-    (0..cells.iter().map(Vec::len).max().unwrap_or_default()).map(line_text).collect()
+fn row_text(columns: &[Column], at: usize) -> String {
+    let cells: Vec<Vec<String>> = columns.iter().map(|column| column.cell_lines(at)).collect();
+    let height = cells.iter().map(Vec::len).max().unwrap_or_default();
+    (0..height).map(|line| line_text(columns, &cells, line)).collect()
+}
+
+/// One line of a row. `cells` has the lines of each of the row's cells.
+fn line_text(columns: &[Column], cells: &[Vec<String>], line: usize) -> String {
+    let mut text = String::new();
+    for (column, lines) in columns.iter().zip(cells) {
+        let part = lines.get(line).map_or("", String::as_str);
+        let padding = (column.width + GAP).saturating_sub(text_width(part));
+        text.push_str(part);
+        text.push_str(&" ".repeat(padding));
+    }
+    format!("{}\n", text.trim_end())
 }
 
 #[cfg(test)]

@@ -60,31 +60,16 @@ pub fn measure(
     time: Duration,
 ) -> Result<Measurement, Box<FailedCall>> {
     let description = policy.description();
-    let members = members(population, description);
+    let caller = RoundCaller { policy, slot, config, members: members(population, description) };
     let empty_memory = vec![0; population as usize * description.memory_bytes as usize];
-
-    // Replaces the memory, and returns the time and the fuel of the call.
-    let decide = |round: RoundInput, memory: &mut Vec<u8>| {
-        let call = Call { config, round: &round, members: &members, memory };
-        let began = Instant::now();
-        let (after, fuel) = call_policy(policy, slot, &call);
-        let elapsed = began.elapsed();
-
-        *memory = after.map_err(|fault| {
-            let members = members.clone();
-            let memory = memory.clone();
-            let inputs = Inputs { slot, config: config.into(), round, members, memory, settings: Settings::default() };
-            Box::new(FailedCall { inputs, names: Vec::new(), fault })
-        })?;
-        Ok::<_, Box<FailedCall>>((elapsed, fuel))
-    };
 
     let mut times = Times::begin();
     let mut memory = empty_memory.clone();
     while times.should_continue(time) {
         let number = times.calls.len() as u64 + 1;
-        let (elapsed, fuel) = decide(round(number, NOW_MS + number * INTERVAL_MS, population), &mut memory)?;
-        times.add(elapsed, fuel);
+        let now_ms = NOW_MS + number * INTERVAL_MS;
+        let cost = caller.decide(round(number, now_ms, population), &mut memory)?;
+        times.add(cost.elapsed, cost.fuel);
     }
 
     // The memory starts again, because a jump of the clock would be an input that no cluster gives.
@@ -92,11 +77,49 @@ pub fn measure(
     for step in 0..3 {
         let number = PAY_DAY_ROUND - 1 + step;
         let now_ms = PAY_DAY_MS - INTERVAL_MS + step * INTERVAL_MS;
-        let (_, fuel) = decide(round(number, now_ms, population), &mut memory)?;
-        times.fuel = times.fuel.max(fuel);
+        let cost = caller.decide(round(number, now_ms, population), &mut memory)?;
+        times.fuel = times.fuel.max(cost.fuel);
     }
 
     Ok(times.finish(population))
+}
+
+/// Calls a ban or reward policy with the same members in every round.
+struct RoundCaller<'a> {
+    policy: &'a PreparedPolicy,
+    slot: Slot,
+    config: &'a str,
+    members: Members,
+}
+
+struct CallCost {
+    elapsed: Duration,
+    fuel: u64,
+}
+
+impl RoundCaller<'_> {
+    /// Calls the policy for one round, and replaces `memory` with the one that the policy returns.
+    fn decide(&self, round: RoundInput, memory: &mut Vec<u8>) -> Result<CallCost, Box<FailedCall>> {
+        let call = Call { config: self.config, round: &round, members: &self.members, memory: memory.as_slice() };
+        let began = Instant::now();
+        let (after, fuel) = call_policy(self.policy, self.slot, &call);
+        let elapsed = began.elapsed();
+
+        *memory = after.map_err(|fault| self.failed_call(round, memory.as_slice(), fault))?;
+        Ok(CallCost { elapsed, fuel })
+    }
+
+    fn failed_call(&self, round: RoundInput, memory: &[u8], fault: Fault) -> Box<FailedCall> {
+        let inputs = Inputs {
+            slot: self.slot,
+            config: self.config.into(),
+            round,
+            members: self.members.clone(),
+            memory: memory.to_vec(),
+            settings: Settings::default(),
+        };
+        Box::new(FailedCall { inputs, names: Vec::new(), fault })
+    }
 }
 
 /// Returns the memory after a round, and the fuel that the call used.
@@ -124,23 +147,9 @@ pub fn measure_review(
     (records, bytes): (u32, usize),
     time: Duration,
 ) -> Result<Measurement, Fault> {
-    let empty_body = r#"{"measured":""}"#;
-    let body = match bytes.checked_sub(empty_body.len()) {
-        Some(padding) => empty_body.replace("\"\"", &format!("\"{}\"", "x".repeat(padding))).into_bytes(),
-        // Too short for an object: a number is valid JSON of any length.
-        None => vec![b'7'; bytes],
-    };
-
+    let body = json_body(bytes);
     let ordered_ms = NOW_MS;
-    let record = |at: u32| ReviewedRecord {
-        sequence: u64::from(at) + 1,
-        author: NodeId(Digest::of(&(at % 16).to_le_bytes()).0),
-        digest: Digest::of(&at.to_le_bytes()),
-        expires_ms: ordered_ms + 60_000,
-        body: &body,
-        facts: Some(AuthorFacts::sample(at.into())),
-    };
-    let records: Vec<ReviewedRecord<'_>> = (0..records).map(record).collect();
+    let records: Vec<ReviewedRecord<'_>> = (0..records).map(|at| sample_record(at, ordered_ms, &body)).collect();
 
     let mut times = Times::begin();
     let mut refused = 0;
@@ -158,6 +167,28 @@ pub fn measure_review(
     Ok(Measurement { refused, ..times.finish(records.len() as u32) })
 }
 
+/// Valid JSON of this length.
+fn json_body(bytes: usize) -> Vec<u8> {
+    let empty_body = r#"{"measured":""}"#;
+    match bytes.checked_sub(empty_body.len()) {
+        Some(padding) => empty_body.replace("\"\"", &format!("\"{}\"", "x".repeat(padding))).into_bytes(),
+        // Too short for an object: a number is valid JSON of any length.
+        None => vec![b'7'; bytes],
+    }
+}
+
+/// The record at a position of a batch.
+fn sample_record(at: u32, ordered_ms: u64, body: &[u8]) -> ReviewedRecord<'_> {
+    ReviewedRecord {
+        sequence: u64::from(at) + 1,
+        author: NodeId(Digest::of(&(at % 16).to_le_bytes()).0),
+        digest: Digest::of(&at.to_le_bytes()),
+        expires_ms: ordered_ms + 60_000,
+        body,
+        facts: Some(AuthorFacts::sample(at.into())),
+    }
+}
+
 /// Calls a check for about `time`. One measured call prepares `checks` requests and grades as many replies, each with
 /// `body` as far as the request reads it.
 pub fn measure_check(
@@ -168,8 +199,11 @@ pub fn measure_check(
 ) -> Result<Measurement, Fault> {
     let seeds: Vec<Seed> = (0..checks).map(|at| Digest::of(&at.to_le_bytes()).0).collect();
     let requests = exchange::prepare(check, config, NOW_MS, &seeds).result?;
-    let reply = |(seed, request): (&Seed, _)| samples::reply(samples::transport(check), *seed, request, body.to_vec());
-    let replies: Vec<Reply> = seeds.iter().zip(&requests).map(reply).collect();
+
+    let mut replies = Vec::new();
+    for (seed, request) in seeds.iter().zip(&requests) {
+        replies.push(samples::reply(samples::transport(check), *seed, request, body.to_vec()));
+    }
     let largest = replies.iter().map(Reply::bytes).max().unwrap_or_default();
 
     let mut times = Times::begin();
@@ -232,20 +266,18 @@ fn round(number: u64, now_ms: u64, population: u32) -> RoundInput {
 
 /// A realistic population: almost all members are up, with different round-trip times.
 fn members(population: u32, description: &Description) -> Members {
-    let each = |value: fn(u32) -> u32| (0..population).map(value);
-    let is_down = |i: u32| i.is_multiple_of(97);
     Members {
         presence: (0..population).map(|i| u8::from(!is_down(i))).collect(),
         facts: (0..population).map(|i| u16::from(is_down(i))).collect(),
-        rtt_us: each(|i| if i.is_multiple_of(97) { 0 } else { 200 + i.wrapping_mul(2_654_435_761) % 90_000 }).collect(),
+        rtt_us: (0..population).map(rtt_us).collect(),
         observers: vec![0x0101; population as usize],
-        age: each(|i| i.wrapping_mul(7) % 100_000).collect(),
+        age: (0..population).map(|i| i.wrapping_mul(7) % 100_000).collect(),
         standing: vec![0; population as usize],
         strikes: vec![0; population as usize],
         earned: (0..population).map(|i| u64::from(i) * 13).collect(),
         data: (0..population).map(u64::from).collect(),
-        class: each(|i| i % 4).collect(),
-        group: each(|i| i / 3).collect(),
+        class: (0..population).map(|i| i % 4).collect(),
+        group: (0..population).map(|i| i / 3).collect(),
         flags: vec![0; population as usize],
         extra: description
             .extra
@@ -253,4 +285,12 @@ fn members(population: u32, description: &Description) -> Members {
             .map(|name| Column { name: name.clone(), values: (0..population).map(|i| i64::from(i % 2)).collect() })
             .collect(),
     }
+}
+
+const fn is_down(member: u32) -> bool {
+    member.is_multiple_of(97)
+}
+
+const fn rtt_us(member: u32) -> u32 {
+    if is_down(member) { 0 } else { 200 + member.wrapping_mul(2_654_435_761) % 90_000 }
 }

@@ -51,13 +51,16 @@ impl Bans {
             Some(BansChange::Add(add)) => add.run().await,
             Some(BansChange::Lift(lift)) => lift.run().await,
             None => {
+                let api = self.source.api()?;
+                let listing = Listing::new(List::new(&api, "/v1/bans", "bans"), self.source.output());
+
                 let mut notes = Vec::new();
-                let text = |answer: &view::Bans| {
+                let shown = self.page.show(listing, |answer: &view::Bans| {
                     notes.extend(cures(answer));
                     bans_text(answer)
-                };
-                let api = self.source.api()?;
-                self.page.show(Listing::new(List::new(&api, "/v1/bans", "bans"), self.source.output()), text).await?;
+                });
+                shown.await?;
+
                 notes.iter().for_each(|cure| note(cure));
                 Ok(())
             }
@@ -80,13 +83,15 @@ fn cures(answer: &view::Bans) -> Vec<String> {
         }
     }
 
-    let line = |(cure, mut names): (&String, Vec<String>)| {
-        let more = names.len().saturating_sub(NAMED_NODES);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        names.truncate(NAMED_NODES);
-        format!("cure for {}{more}: {}", names.join(", "), field(cure))
-    };
-    nodes.into_iter().map(line).collect()
+    nodes.into_iter().map(|(cure, names)| cure_text(cure, names)).collect()
+}
+
+fn cure_text(cure: &str, mut names: Vec<String>) -> String {
+    let unnamed = names.len().saturating_sub(NAMED_NODES);
+    let more = if unnamed > 0 { format!(" and {unnamed} more") } else { String::new() };
+
+    names.truncate(NAMED_NODES);
+    format!("cure for {}{more}: {}", names.join(", "), field(&cure.to_owned()))
 }
 
 fn bans_text(answer: &view::Bans) -> String {
@@ -152,24 +157,26 @@ impl BanAdd {
 
         let dry_run = self.selection.dry_run;
         let body = BanBody { node, nodes, rounds, reason: self.reason, dry_run };
-        let message = |answer: &Banned| {
-            let verb = if dry_run { "this would ban" } else { "banned" };
-            let nodes = match answer.changed {
-                Some(count) => pluralize(&count, "node", "nodes"),
-                None => self.selection.only_name().unwrap_or_default().into(),
-            };
-            format!("{verb} {nodes} through round {}, until about {}", answer.until_round, time(answer.until_ms))
-        };
-        let Err(failure) = self.connection.send_change(&api, (Method::POST, "/v1/bans"), &body, message).await else {
-            return Ok(());
-        };
+        let route = (Method::POST, "/v1/bans");
+        let sent =
+            self.connection.send_change(&api, route, &body, |answer: &Banned| banned_text(answer, &self.selection));
+        let Err(failure) = sent.await else { return Ok(()) };
 
-        let Some(longest) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
-        let longest = Unit::Rounds.readable(longest, interval_ms(&api).await?);
+        let Some(longest_rounds) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
+        let longest = Unit::Rounds.readable(longest_rounds, interval_ms(&api).await?);
         let hint =
             format!("the longest ban is {longest} (guardrails.ban_rounds_max); `pingward nodes expel` has no end");
         Err(Failure { hint: Some(hint), ..failure })
     }
+}
+
+fn banned_text(answer: &Banned, selection: &Selection) -> String {
+    let verb = if selection.dry_run { "this would ban" } else { "banned" };
+    let nodes = match answer.changed {
+        Some(count) => pluralize(&count, "node", "nodes"),
+        None => selection.only_name().unwrap_or_default().into(),
+    };
+    format!("{verb} {nodes} through round {}, until about {}", answer.until_round, time(answer.until_ms))
 }
 
 /// Lift the bans of nodes, or all bans and suspensions of a policy since a round
@@ -210,6 +217,20 @@ enum Start {
     AtMs(u64),
 }
 
+impl Start {
+    async fn first_round(self, api: &ApiClient) -> Result<u64, Failure> {
+        match self {
+            Self::Round(round) => Ok(round),
+            Self::AgoMs(ms) => {
+                let settled = settled_round(api).await?;
+                let rounds = rounds_for(api, ms).await?;
+                Ok(settled.saturating_sub(rounds))
+            }
+            Self::AtMs(ms) => first_round_since(api, ms).await,
+        }
+    }
+}
+
 fn start(text: &str) -> Result<Start, &'static str> {
     if let Ok(ms) = time_ms(text) {
         return Ok(Start::AtMs(ms));
@@ -223,30 +244,36 @@ impl BanLift {
         let (keys, policy) = match &self.policy {
             Some(policy) => (Keys::default(), Some(resolve_policy(&api, policy).await?)),
             None => {
-                let question = |nodes: &str| format!("Give {nodes} a good standing, and clear their strikes?");
-                (self.selection.confirm(&api, self.connection.output, selection::Bans::Change, question).await?, None)
+                let output = self.connection.output;
+                let keys = self.selection.confirm(&api, output, selection::Bans::Change, lift_question).await?;
+                (keys, None)
             }
         };
         let since = match self.since {
+            Some(start) => Some(start.first_round(&api).await?),
             None => None,
-            Some(Start::Round(round)) => Some(round),
-            Some(Start::AgoMs(ms)) => Some(settled_round(&api).await?.saturating_sub(rounds_for(&api, ms).await?)),
-            Some(Start::AtMs(ms)) => Some(first_round_since(&api, ms).await?),
         };
 
         let dry_run = self.selection.dry_run;
         let body = LiftBody { node: keys.node, nodes: keys.nodes, policy, since, reason: self.reason, dry_run };
-        let message = |answer: &Changed| {
-            let nodes = pluralize(&answer.changed, "node", "nodes");
-            let verb = if dry_run { "this would lift" } else { "lifted" };
-            // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
-            match since {
-                Some(round) => format!("{verb} this policy's suspensions and bans: {nodes}, from round {round} on"),
-                None if dry_run => format!("this would give {nodes} a good standing"),
-                None => format!("lifted: good standing for {nodes}"),
-            }
-        };
-        self.connection.send_change(&api, (Method::POST, "/v1/bans/lift"), &body, message).await
+        let route = (Method::POST, "/v1/bans/lift");
+        self.connection.send_change(&api, route, &body, |answer: &Changed| lifted_text(answer, since, dry_run)).await
+    }
+}
+
+fn lift_question(nodes: &str) -> String {
+    format!("Give {nodes} a good standing, and clear their strikes?")
+}
+
+fn lifted_text(answer: &Changed, since: Option<u64>, dry_run: bool) -> String {
+    let nodes = pluralize(&answer.changed, "node", "nodes");
+    let verb = if dry_run { "this would lift" } else { "lifted" };
+
+    // If a guardrail only held a policy's ban, lifting the ban does not change the member's standing.
+    match since {
+        Some(round) => format!("{verb} this policy's suspensions and bans: {nodes}, from round {round} on"),
+        None if dry_run => format!("this would give {nodes} a good standing"),
+        None => format!("lifted: good standing for {nodes}"),
     }
 }
 

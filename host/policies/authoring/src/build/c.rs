@@ -4,6 +4,7 @@
 //! relative paths, in a fixed order.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -65,10 +66,6 @@ impl Manifest {
         let manifest: Self = parse_toml(dir, name)?;
 
         // Name and version become part of the compiler's command line.
-        let is_plain = |text: &str, max_len: usize| {
-            let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-_.+".contains(&c);
-            (1..=max_len).contains(&text.len()) && text.bytes().all(is_allowed)
-        };
         if !is_plain(&manifest.name, 64) {
             return Err(wrong("`name` must have 1 to 64 letters, digits and -_.+".into()));
         }
@@ -79,6 +76,12 @@ impl Manifest {
         let slot = parse_slot(dir, name, Some(&manifest.slot))?;
         Ok((manifest, slot))
     }
+}
+
+/// Whether a text has 1 to `max_len` letters, digits and `-_.+`.
+fn is_plain(text: &str, max_len: usize) -> bool {
+    let has_valid_len = (1..=max_len).contains(&text.len());
+    has_valid_len && text.bytes().all(|c| c.is_ascii_alphanumeric() || b"-_.+".contains(&c))
 }
 
 /// Builds the policy in `dir`.
@@ -142,24 +145,32 @@ fn bindings(dir: &Path, manifest: &Manifest, slot: Slot) -> Result<Files, BuildE
 
 /// Checks that clang, its WebAssembly target and the linker are installed.
 fn check_tools(dir: &Path) -> Result<(), BuildError> {
-    let missing = |message: &str| BuildError::NoTool { message: message.into(), hint: INSTALL.into() };
-    let clang_output = |argument: &str| {
-        let output =
-            Command::new("clang").current_dir(dir).arg(argument).stdin(Stdio::null()).stderr(Stdio::null()).output();
-        output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+    let Ok(targets) = clang_output(dir, "--print-targets") else {
+        return Err(missing_tool("clang, the C compiler, is not installed"));
     };
-
-    let targets = clang_output("--print-targets").map_err(|_| missing("clang, the C compiler, is not installed"))?;
     if !targets.contains("wasm32") {
-        return Err(missing("this clang cannot compile for WebAssembly"));
+        return Err(missing_tool("this clang cannot compile for WebAssembly"));
     }
 
     // If clang does not find the linker, it prints the name without a folder.
-    let linker = clang_output("--print-prog-name=wasm-ld").unwrap_or_default();
+    let linker = clang_output(dir, "--print-prog-name=wasm-ld").unwrap_or_default();
     if !Path::new(linker.trim()).is_absolute() {
-        return Err(missing("wasm-ld, the linker for WebAssembly, is not installed"));
+        return Err(missing_tool("wasm-ld, the linker for WebAssembly, is not installed"));
     }
     Ok(())
+}
+
+/// Runs clang with one argument, and returns its standard output.
+fn clang_output(dir: &Path, argument: &str) -> io::Result<String> {
+    let mut command = Command::new("clang");
+    command.current_dir(dir).arg(argument);
+
+    let output = command.stdin(Stdio::null()).stderr(Stdio::null()).output()?;
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn missing_tool(message: &str) -> BuildError {
+    BuildError::NoTool { message: message.into(), hint: INSTALL.into() }
 }
 
 fn compile(

@@ -12,7 +12,7 @@ use kernel::round::fact;
 use kernel::{Digest, Settings, Standing};
 use policy::samples::NOW_MS;
 
-use super::file::{self, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
+use super::file::{self, Expect, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
 use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, messages, row_label};
 use crate::minimize::FailedCall;
@@ -27,6 +27,15 @@ struct CallResult {
     reasons: Vec<u16>,
     memory: Vec<u8>,
     tariff: Option<TariffKeys>,
+}
+
+/// One property of a member, as text.
+struct Comparison {
+    property: &'static str,
+    /// `None` if the case does not check the property.
+    expected: Option<String>,
+    /// `None` if the policy's result lacks the property.
+    got: Option<String>,
 }
 
 impl Case {
@@ -57,22 +66,16 @@ impl Case {
     }
 
     fn check_row(row: &Row) -> Result<(), InvalidValue> {
-        let unknown = |word: &str, what, known: &[&'static str]| InvalidValue::UnknownWord {
-            word: word.into(),
-            what,
-            known: known.to_vec(),
-        };
-
         if let Some(other) = row.facts.iter().find(|name| bit(name, &fact::NAMES, 16).is_none()) {
-            return Err(unknown(other, "fact", &fact::NAMES));
+            return Err(unknown_word(other, "fact", &fact::NAMES));
         }
         if let Some(other) = row.flags.iter().find(|name| bit(name, &flag::NAMES, 32).is_none()) {
-            return Err(unknown(other, "flag", &flag::NAMES));
+            return Err(unknown_word(other, "flag", &flag::NAMES));
         }
 
         let names = Standing::ALL.map(Standing::name);
         if let Some(other) = row.standing.as_ref().filter(|name| !names.contains(&name.as_str())) {
-            return Err(unknown(other, "standing", &names));
+            return Err(unknown_word(other, "standing", &names));
         }
 
         match unhex(&row.memory) {
@@ -119,30 +122,13 @@ impl Case {
     }
 
     fn extra(&self, description: &Description) -> Result<Vec<Column>, CaseError> {
+        let known: Vec<&str> = description.extra.iter().map(String::as_str).collect();
         for spanned in self.rows() {
-            let known: Vec<&str> = description.extra.iter().map(String::as_str).collect();
-            for (name, value) in &spanned.get_ref().extra {
-                let wrong = |message| Err(self.error_at(spanned.span().start, message));
-                if !known.contains(&name.as_str()) {
-                    return wrong(if known.is_empty() {
-                        format!("`extra` has `{name}`, but the policy requests no extra columns")
-                    } else {
-                        file::unknown_word_text(name, "extra column", &known)
-                    });
-                }
-                if !value.is_integer() {
-                    return wrong(format!("`extra`: `{name}` must be an integer, not {value}"));
-                }
-            }
+            check_extra(spanned.get_ref(), &known).map_err(|message| self.error_at(spanned.span().start, message))?;
         }
 
         let rows: Vec<&Row> = self.rows().iter().map(|row| row.get_ref()).collect();
-        let column = |name: &String| {
-            let value =
-                |(row, implied): (&&Row, i64)| row.extra.get(name).and_then(toml::Value::as_integer).unwrap_or(implied);
-            Column { name: name.clone(), values: rows.iter().zip(implied_column(name, &rows)).map(value).collect() }
-        };
-        Ok(description.extra.iter().map(column).collect())
+        Ok(description.extra.iter().map(|name| extra_column(name, &rows)).collect())
     }
 
     pub(super) fn run_call(
@@ -156,16 +142,24 @@ impl Case {
         let (answer, log) = call_policy(&inputs, policy);
 
         let round = inputs.round.number;
-        let faults: Vec<(u64, Fault)> = answer.as_ref().err().map(|fault| (round, fault.clone())).into_iter().collect();
+        let faults = match &answer {
+            Ok(_) => Vec::new(),
+            Err(fault) => vec![(round, fault.clone())],
+        };
+
         let mut differences: Vec<String> = self.fault_difference(&faults).into_iter().collect();
         if let Ok(result) = &answer {
             differences.extend(self.call_differences(result, policy.description()));
         }
 
-        let failing = answer.err().filter(|fault| !self.expects(fault.kind)).map(|fault| {
+        let mut failed_call = None;
+        if let Err(fault) = answer
+            && !self.expects(fault.kind)
+        {
             let names = self.rows().iter().map(|row| row.get_ref().name.clone()).collect();
-            Box::new(FailedCall { inputs, names, fault })
-        });
+            failed_call = Some(Box::new(FailedCall { inputs, names, fault }));
+        }
+
         Ok(CaseResult {
             name: self.name().into(),
             differences,
@@ -173,47 +167,23 @@ impl Case {
             log: messages(log),
             omitted_log_lines: 0,
             fuel: None,
-            failed_call: failing,
+            failed_call,
         })
     }
 
     fn call_differences(&self, result: &CallResult, description: &Description) -> Vec<String> {
         let expect = &self.keys.expect;
-        let reason = |code: u16| {
-            let text = usize::from(code).checked_sub(1).and_then(|at| description.reasons.get(at));
-            format!("\"{}\"", text.map_or("", String::as_str))
-        };
-        let standing = |code: u8| Standing::ALL.get(usize::from(code)).map_or("none", |standing| standing.name());
-        let row_bytes = description.memory_bytes as usize;
 
         let mut out = Vec::new();
         for (at, row) in self.rows().iter().enumerate() {
             let label = row_label("member", at, &row.get_ref().name);
-            let mut compare = |property: &str, expected: Option<String>, got: Option<String>| {
-                let Some(expected) = expected else { return };
+            for Comparison { property, expected, got } in member_comparisons(expect, result, description, at) {
+                let Some(expected) = expected else { continue };
                 let got = got.unwrap_or_else(|| "nothing".into());
                 if expected != got {
                     out.push(format!("{label}: {property} should be {expected}, but is {got}"));
                 }
-            };
-
-            compare(
-                "standing",
-                expect.standing.as_ref().and_then(|all| all.get(at)).cloned(),
-                result.standing.get(at).map(|code| standing(*code).into()),
-            );
-            compare("strikes", text(expect.strikes.as_ref(), at), text(Some(&result.strikes), at));
-            compare("points", text(expect.points.as_ref(), at), text(Some(&result.points), at));
-            compare("until", text(expect.until.as_ref(), at), text(Some(&result.until), at));
-            compare(
-                "reason",
-                expect.reason.as_ref().and_then(|all| all.get(at)).map(|text| format!("\"{text}\"")),
-                result.reasons.get(at).map(|code| reason(*code)),
-            );
-
-            let expected = expect.memory.as_ref().and_then(|all| all.get(at));
-            let memory = result.memory.get(at * row_bytes..(at + 1) * row_bytes);
-            compare("memory", expected.cloned(), memory.map(|row| comparable_memory(row, expected, description)));
+            }
         }
 
         if let Some(expected) = expect.tariff.filter(|expected| Some(*expected) != result.tariff) {
@@ -225,6 +195,72 @@ impl Case {
         }
         out
     }
+}
+
+fn unknown_word(word: &str, what: &'static str, known: &[&'static str]) -> InvalidValue {
+    InvalidValue::UnknownWord { word: word.into(), what, known: known.to_vec() }
+}
+
+/// Checks that a row has only the `known` extra columns, and only integers in them.
+fn check_extra(row: &Row, known: &[&str]) -> Result<(), String> {
+    for (name, value) in &row.extra {
+        if known.is_empty() {
+            return Err(format!("`extra` has `{name}`, but the policy requests no extra columns"));
+        }
+        if !known.contains(&name.as_str()) {
+            return Err(file::unknown_word_text(name, "extra column", known));
+        }
+        if !value.is_integer() {
+            return Err(format!("`extra`: `{name}` must be an integer, not {value}"));
+        }
+    }
+    Ok(())
+}
+
+/// The expected and the actual properties of the member in the row `at`.
+fn member_comparisons(expect: &Expect, result: &CallResult, description: &Description, at: usize) -> Vec<Comparison> {
+    let row_bytes = description.memory_bytes as usize;
+    let memory = result.memory.get(at * row_bytes..(at + 1) * row_bytes);
+    let expected_memory = expect.memory.as_ref().and_then(|all| all.get(at));
+
+    vec![
+        Comparison {
+            property: "standing",
+            expected: text(expect.standing.as_ref(), at),
+            got: result.standing.get(at).map(|code| standing_name(*code).into()),
+        },
+        Comparison {
+            property: "strikes",
+            expected: text(expect.strikes.as_ref(), at),
+            got: text(Some(&result.strikes), at),
+        },
+        Comparison {
+            property: "points",
+            expected: text(expect.points.as_ref(), at),
+            got: text(Some(&result.points), at),
+        },
+        Comparison { property: "until", expected: text(expect.until.as_ref(), at), got: text(Some(&result.until), at) },
+        Comparison {
+            property: "reason",
+            expected: text(expect.reason.as_ref(), at).map(|reason| format!("\"{reason}\"")),
+            got: result.reasons.get(at).map(|code| quoted_reason(*code, description)),
+        },
+        Comparison {
+            property: "memory",
+            expected: expected_memory.cloned(),
+            got: memory.map(|row| comparable_memory(row, expected_memory, description)),
+        },
+    ]
+}
+
+fn standing_name(code: u8) -> &'static str {
+    Standing::ALL.get(usize::from(code)).map_or("none", |standing| standing.name())
+}
+
+/// Codes start at 1. The text is empty for 0, and for a code that the policy does not describe.
+fn quoted_reason(code: u16, description: &Description) -> String {
+    let text = usize::from(code).checked_sub(1).and_then(|at| description.reasons.get(at));
+    format!("\"{}\"", text.map_or("", String::as_str))
 }
 
 fn tariff_text(tariff: Option<TariffKeys>) -> String {
@@ -282,6 +318,11 @@ fn call_policy(inputs: &Inputs, policy: &dyn Policy) -> (Result<CallResult, Faul
 pub(super) fn bit(name: &str, names: &[&str], bits: u32) -> Option<u32> {
     let at = names.iter().position(|known| *known == name).and_then(|at| u32::try_from(at).ok());
     at.or_else(|| name.strip_prefix("bit")?.parse().ok()).filter(|at| *at < bits)
+}
+
+/// The number in which the bits with these names are set.
+fn bit_mask(names: &[String], known: &[&str], bits: u32) -> u32 {
+    names.iter().filter_map(|name| bit(name, known, bits)).fold(0_u32, |mask, at| mask | 1 << at)
 }
 
 /// Whether the policy's schema names an earlier layout, whose rows it gets with zeros at their end.
@@ -345,25 +386,20 @@ fn columns(rows: &[&Row], extra: Vec<Column>) -> Members {
         rows.iter().map(|row| value(row)).collect()
     }
 
-    let bits = |names: &[String], known: &[&str], width| {
-        names.iter().filter_map(|name| bit(name, known, width)).fold(0_u32, |bits, at| bits | 1 << at)
-    };
-    let standing = |row: &Row| row.standing.as_deref().and_then(Standing::parse);
-
     Members {
         presence: each(rows, |row| match row.presence {
             RowPresence::Up => presence::UP,
             RowPresence::Down => presence::DOWN,
             RowPresence::Unknown => presence::UNKNOWN,
         }),
-        facts: each(rows, |row| bits(&row.facts, &fact::NAMES, 16) as u16),
+        facts: each(rows, |row| bit_mask(&row.facts, &fact::NAMES, 16) as u16),
         rtt_us: each(rows, |row| row.rtt_us),
         observers: each(rows, |row| {
             let (asked, seen) = default_observers(row.presence);
             u16::from(row.asked.unwrap_or(asked)) << 8 | u16::from(row.seen.unwrap_or(seen))
         }),
         age: each(rows, |row| row.age),
-        standing: each(rows, |row| standing(row).unwrap_or_default().code()),
+        standing: each(rows, |row| row.standing.as_deref().and_then(Standing::parse).unwrap_or_default().code()),
         strikes: each(rows, |row| row.strikes),
         earned: each(rows, |row| row.earned),
         data: each(rows, |row| {
@@ -372,9 +408,19 @@ fn columns(rows: &[&Row], extra: Vec<Column>) -> Members {
         }),
         class: each(rows, |row| row.class),
         group: each(rows, |row| row.group),
-        flags: each(rows, |row| bits(&row.flags, &flag::NAMES, 32)),
+        flags: each(rows, |row| bit_mask(&row.flags, &flag::NAMES, 32)),
         extra,
     }
+}
+
+/// An extra column. A row that gives no value gets the implied one.
+fn extra_column(name: &str, rows: &[&Row]) -> Column {
+    let mut values = Vec::new();
+    for (row, implied) in rows.iter().zip(implied_column(name, rows)) {
+        let given = row.extra.get(name).and_then(toml::Value::as_integer);
+        values.push(given.unwrap_or(implied));
+    }
+    Column { name: name.into(), values }
 }
 
 /// An extra column as it follows from the ordinary keys of the rows.

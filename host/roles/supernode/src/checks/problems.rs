@@ -49,21 +49,51 @@ const OWN_TROUBLES: [HostReason; 6] = [
     HostReason::NoSecret,
 ];
 
-const OUTCOMES: [CheckOutcome; 3] = [CheckOutcome::Passed, CheckOutcome::Failed, CheckOutcome::Unknown];
+/// Members by the merged outcome of their checks in a round.
+#[derive(Clone, Copy, Debug)]
+struct OutcomeCounts {
+    passed: usize,
+    failed: usize,
+    unknown: usize,
+}
+
+impl OutcomeCounts {
+    fn of(merged: &[CheckOutcome]) -> Self {
+        Self {
+            passed: merged.iter().filter(|outcome| **outcome == CheckOutcome::Passed).count(),
+            failed: merged.iter().filter(|outcome| **outcome == CheckOutcome::Failed).count(),
+            unknown: merged.iter().filter(|outcome| **outcome == CheckOutcome::Unknown).count(),
+        }
+    }
+}
+
+/// A problem of the last round.
+#[derive(Debug)]
+struct Problem {
+    alert: Alert,
+    /// For how many rounds it has lasted.
+    rounds: u32,
+}
+
+/// A problem that the rounds so far neither confirm nor rule out.
+#[derive(Clone, Debug)]
+struct UnknownProblem {
+    code: AlertCode,
+    /// What its alert would be about.
+    about: String,
+}
 
 /// The condition of the cluster's checks.
 #[derive(Clone, Debug, Default)]
 pub struct CheckHealth {
     mode: CheckMode,
-    /// Members by merged outcome in the last round, in the order of [`OUTCOMES`].
-    members: Option<[usize; 3]>,
+    members: Option<OutcomeCounts>,
     pool_members: Option<usize>,
     expiring_certificates: Option<usize>,
     pub alerts: Vec<Alert>,
     /// Whether there is something to check, but the last round has no results.
     lacks_results: bool,
-    /// The problems that the rounds so far neither confirm nor rule out: each code, and what its alert would be about.
-    unknown: Vec<(AlertCode, String)>,
+    unknown: Vec<UnknownProblem>,
 }
 
 /// Evaluates each checked round once, and counts for how many rounds each problem has lasted.
@@ -72,10 +102,10 @@ pub struct CheckWatch {
     round: RoundId,
     /// The last check outside of rounds that `pool_members` includes.
     spot_checked: Option<LogIndex>,
-    members: Option<[usize; 3]>,
+    members: Option<OutcomeCounts>,
     pool_members: Option<usize>,
     expiring_certificates: Option<usize>,
-    problems: Vec<(Alert, u32)>,
+    problems: Vec<Problem>,
     /// The problems of the last round that the alerts about other problems replace.
     hidden: Vec<Alert>,
     changed_files: ChangedFiles,
@@ -95,19 +125,10 @@ impl CheckWatch {
 
         let row = &state.slot(Slot::Check).row;
         let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
-        let lasting = self.problems.iter().filter(|(_, rounds)| *rounds >= LASTING_ROUNDS);
-        // A new cluster compiles the component of its config file before its first round.
-        let has_begun = state.meta.settled > RoundId(0);
-        let listed = state.queued().filter(|(_, member)| member.is_listed()).count();
-        let missing = if mode == CheckMode::Off && listed > 0 {
-            Some(checks_off(listed, has_component))
-        } else if mode != CheckMode::Off && !has_component && has_begun {
-            Some(no_component(mode))
-        } else {
-            None
-        };
+        let mut alerts = Vec::from_iter(missing_checks(state, mode, has_component));
+        let lasting = self.problems.iter().filter(|problem| problem.rounds >= LASTING_ROUNDS);
+        alerts.extend(lasting.map(|problem| problem.alert.clone()));
 
-        let alerts = missing.into_iter().chain(lasting.map(|(alert, _)| alert.clone())).collect();
         let expects_results = mode != CheckMode::Off && has_component && !state.queue.is_empty();
         let lacks_results = expects_results && latest.is_none_or(|checked| checked.checks.seats.is_empty());
         let unknown = latest.filter(|_| expects_results).map_or_else(Vec::new, |checked| self.unknown(state, checked));
@@ -122,37 +143,44 @@ impl CheckWatch {
         }
     }
 
-    fn unknown(&self, state: &State, checked: &CheckedRound) -> Vec<(AlertCode, String)> {
-        let recent = self.problems.iter().filter(|(_, rounds)| *rounds < LASTING_ROUNDS).map(|(alert, _)| alert);
-        let unreported = recent.chain(&self.hidden);
-        let unreported = unreported.filter_map(|alert| Some((AlertCode::parse(&alert.code)?, alert.about.clone())));
-        let files = self.changed_files.unknown().map(|about| (AlertCode::ChecksExcused, about.to_owned()));
+    fn unknown(&self, state: &State, checked: &CheckedRound) -> Vec<UnknownProblem> {
+        let mut unknown = Vec::new();
+        let recent = self.problems.iter().filter(|problem| problem.rounds < LASTING_ROUNDS);
+        for alert in recent.map(|problem| &problem.alert).chain(&self.hidden) {
+            if let Some(code) = AlertCode::parse(&alert.code) {
+                unknown.push(UnknownProblem { code, about: alert.about.clone() });
+            }
+        }
+
+        for about in self.changed_files.unknown() {
+            unknown.push(UnknownProblem { code: AlertCode::ChecksExcused, about: about.to_owned() });
+        }
 
         // A super that restarts has no results, so nothing shows whether its checks work again.
-        let has_results = |seat: Seat| checked.checks.seats.iter().any(|(other, _)| *other == seat);
-        let silent = state.meta.seats.iter().filter(|row| !has_results(row.seat));
-        let of_supers = silent.flat_map(|row| {
-            [AlertCode::ChecksVoid, AlertCode::ChecksDisagree].map(|code| (code, super_name(state, row.seat)))
-        });
+        for row in state.meta.seats.iter().filter(|row| !has_results(&checked.checks, row.seat)) {
+            for code in [AlertCode::ChecksVoid, AlertCode::ChecksDisagree] {
+                unknown.push(UnknownProblem { code, about: super_name(state, row.seat) });
+            }
+        }
 
-        let failing =
-            self.changed_files.failing_supers().map(|seat| (AlertCode::ChecksDisagree, super_name(state, seat)));
-
-        unreported.chain(files).chain(of_supers).chain(failing).collect()
+        for seat in self.changed_files.failing_supers() {
+            unknown.push(UnknownProblem { code: AlertCode::ChecksDisagree, about: super_name(state, seat) });
+        }
+        unknown
     }
 
     fn note_spot_check(&mut self, state: &State) {
         let pool_members = state.pool().len();
         self.spot_checked = state.meta.spot_checked;
         self.pool_members = Some(pool_members);
-        self.problems.retain(|(alert, _)| pool_members == 0 || alert.code != AlertCode::PoolEmpty.name());
+        self.problems.retain(|problem| pool_members == 0 || problem.alert.code != AlertCode::PoolEmpty.name());
     }
 
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
         let checks = &checked.checks;
         let pool_members = state.pool().len();
         let merged: Vec<CheckOutcome> = (0..checked.queue.len()).map(|at| checks.outcome(at)).collect();
-        let members = OUTCOMES.map(|outcome| merged.iter().filter(|other| **other == outcome).count());
+        let members = OutcomeCounts::of(&merged);
 
         let mut problems = Vec::new();
         for (seat, columns) in &checks.seats {
@@ -181,11 +209,7 @@ impl CheckWatch {
             problems.push(empty_pool(members));
         }
 
-        let with_rounds = |alert: Alert| {
-            let before = self.problems.iter().find(|(other, _)| other.is_same_problem(&alert));
-            (alert, before.map_or(1, |(_, rounds)| rounds.saturating_add(1)))
-        };
-        self.problems = problems.into_iter().map(with_rounds).collect();
+        self.problems = problems.into_iter().map(|alert| self.count_rounds(alert)).collect();
         self.hidden = hidden;
 
         self.round = checked.round;
@@ -195,6 +219,29 @@ impl CheckWatch {
         self.expiring_certificates = Some(expiring.count());
         self.pool_members = Some(pool_members);
     }
+
+    /// Counts the rounds of a problem, including the round that is being evaluated.
+    fn count_rounds(&self, alert: Alert) -> Problem {
+        let before = self.problems.iter().find(|problem| problem.alert.is_same_problem(&alert));
+        let rounds = before.map_or(1, |problem| problem.rounds.saturating_add(1));
+        Problem { alert, rounds }
+    }
+}
+
+fn has_results(checks: &CheckReport, seat: Seat) -> bool {
+    checks.seats.iter().any(|(other, _)| *other == seat)
+}
+
+/// The alert for a cluster that needs checks and makes none.
+fn missing_checks(state: &State, mode: CheckMode, has_component: bool) -> Option<Alert> {
+    if mode == CheckMode::Off {
+        let listed = state.queued().filter(|(_, member)| member.is_listed()).count();
+        return (listed > 0).then(|| checks_off(listed, has_component));
+    }
+
+    // A new cluster compiles the component of its config file before its first round.
+    let has_begun = state.meta.settled > RoundId(0);
+    (!has_component && has_begun).then(|| no_component(mode))
 }
 
 /// Listed members get no pings, so nothing observes them while checks are off.
@@ -325,12 +372,11 @@ fn cure_of_super(verdict: Verdict) -> &'static str {
 fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
     let checks = &checked.checks;
     let len = checked.queue.len();
-    let passes_elsewhere = |at: &usize| {
-        checks.by_seat(*at).any(|(other, result)| other != seat && result.verdict.outcome == CheckOutcome::Passed)
-    };
-    let mut verdicts: Vec<Verdict> =
-        (0..len).filter(passes_elsewhere).filter_map(|at| Some(columns.get(at)?.verdict)).collect();
+
+    let passed_elsewhere = (0..len).filter(|at| passes_elsewhere(checks, seat, *at));
+    let mut verdicts: Vec<Verdict> = passed_elsewhere.filter_map(|at| Some(columns.get(at)?.verdict)).collect();
     let shared = verdicts.len();
+
     // The other supers have asked for other files.
     let reasons = reasons_of(state, checks);
     verdicts.retain(|verdict| verdict.outcome == CheckOutcome::Failed && changed_file(*verdict, reasons).is_none());
@@ -344,17 +390,9 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     let example = reason_clause(state, checks, verdict);
     let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
 
-    let passes_at_other_address = |at: &usize| {
-        let Some(tried) = columns.address(*at) else { return false };
-        let member = checked.queue.get(*at).and_then(|node| state.members.get(node));
-        let is_published = member.is_some_and(|member| member.profile.is_endpoint_at(tried));
-        let mut passes = checks.by_seat(*at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
-        let is_approved = member.is_some_and(|member| member.profile.approved_endpoint().is_some());
-        !is_approved
-            && passes.any(|(other, _)| checks.address_of(other, *at).map_or(!is_published, |passed| passed != tried))
-    };
-    let has_failed = |at: &usize| columns.get(*at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Failed);
-    let hint = if 2 * (0..len).filter(has_failed).filter(passes_at_other_address).count() > failed {
+    let failures = (0..len).filter(|at| has_failed(columns, *at));
+    let at_other_address = failures.filter(|at| passes_at_other_address(state, checked, columns, *at)).count();
+    let hint = if 2 * at_other_address > failed {
         "the nodes connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
          pass. Owners can serve at both, or set `follower.connect_from`. If they serve at both, check that super's firewall"
     } else {
@@ -364,15 +402,45 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
 }
 
+/// Whether the member at a position passes at another super than `seat`.
+fn passes_elsewhere(checks: &CheckReport, seat: Seat, at: usize) -> bool {
+    checks.by_seat(at).any(|(other, result)| other != seat && result.verdict.outcome == CheckOutcome::Passed)
+}
+
+fn has_failed(columns: &CheckColumns, at: usize) -> bool {
+    columns.get(at).is_some_and(|result| result.verdict.outcome == CheckOutcome::Failed)
+}
+
+/// Whether the member at a position passes at another address than the one in `columns`. False for a member with an
+/// approved endpoint.
+fn passes_at_other_address(state: &State, checked: &CheckedRound, columns: &CheckColumns, at: usize) -> bool {
+    let Some(tried) = columns.address(at) else { return false };
+    let member = checked.queue.get(at).and_then(|node| state.members.get(node));
+    if member.is_some_and(|member| member.profile.approved_endpoint().is_some()) {
+        return false;
+    }
+
+    let checks = &checked.checks;
+    let is_published = member.is_some_and(|member| member.profile.is_endpoint_at(tried));
+    let mut passes = checks.by_seat(at).filter(|(_, result)| result.verdict.outcome == CheckOutcome::Passed);
+    passes.any(|(other, _)| checks.address_of(other, at).map_or(!is_published, |passed| passed != tried))
+}
+
 /// Failures that give no strike because other services show their cause too. In suspect rounds, another alert applies.
 fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<Alert> {
     if state.meta.suspect {
         return None;
     }
 
-    let has_common_cause = |node| state.members.get(node).is_some_and(|member| shows_common_cause(member, state));
-    let excused = queue.iter().enumerate().filter(|(_, node)| has_common_cause(node));
-    let verdicts: Vec<Verdict> = excused.filter_map(|(at, _)| Some(checks.result(at)?.verdict)).collect();
+    let mut verdicts = Vec::new();
+    for (at, node) in queue.iter().enumerate() {
+        if state.members.get(node).is_some_and(|member| shows_common_cause(member, state))
+            && let Some(result) = checks.result(at)
+        {
+            verdicts.push(result.verdict);
+        }
+    }
+
     let count = verdicts.len();
     let verdict = commonest(&verdicts)?;
     let example = reason_clause(state, checks, verdict);
@@ -421,7 +489,7 @@ fn faults(checks: &CheckReport) -> Option<Alert> {
     })
 }
 
-fn empty_pool([passed, failed, unknown]: [usize; 3]) -> Alert {
+fn empty_pool(OutcomeCounts { passed, failed, unknown }: OutcomeCounts) -> Alert {
     AlertCode::PoolEmpty.alert(
         format!("the pool is empty; nodes in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
         "`pingward explain NODE` shows why a node is not in the pool",
@@ -454,7 +522,7 @@ impl CheckHealth {
         for code in ROUND_ALERTS {
             findings.rule_out_others(code, !self.lacks_results);
         }
-        for (code, about) in &self.unknown {
+        for UnknownProblem { code, about } in &self.unknown {
             findings.note_unknown(*code, about);
         }
         findings
@@ -470,15 +538,24 @@ impl CheckHealth {
         series.add_gauge("pool_members", "Members in the pool after the last round", self.pool_members);
         let help = "Members in the queue that are warned about a certificate of their service";
         series.add_gauge("check_certificates_expiring", help, self.expiring_certificates);
-        if let Some(members) = self.members {
-            let members = gauges("outcome", OUTCOMES.map(CheckOutcome::name).into_iter().zip(members));
+
+        if let Some(OutcomeCounts { passed, failed, unknown }) = self.members {
+            let counts = [
+                (CheckOutcome::Passed.name(), passed),
+                (CheckOutcome::Failed.name(), failed),
+                (CheckOutcome::Unknown.name(), unknown),
+            ];
+            let members = gauges("outcome", counts);
             series.add("check_members", "Members by the merged outcome of their checks in the last round", members);
         }
 
-        let count =
-            |code: AlertCode| (code.name(), self.alerts.iter().filter(|alert| alert.code == code.name()).count());
-        let problems = gauges("kind", ROUND_ALERTS.into_iter().chain([AlertCode::CheckMissing]).map(count));
+        let codes = ROUND_ALERTS.into_iter().chain([AlertCode::CheckMissing]);
+        let problems = gauges("kind", codes.map(|code| (code.name(), self.count_alerts(code))));
         series.add("check_problems", "Problems of the checks, by the code of their alert", problems);
+    }
+
+    fn count_alerts(&self, code: AlertCode) -> usize {
+        self.alerts.iter().filter(|alert| alert.code == code.name()).count()
     }
 }
 

@@ -58,6 +58,27 @@ impl MissingPolicy {
             was_admitted: seat.is_some_and(|seat| row.ready_seats.contains(&seat)),
         })
     }
+
+    /// Sorts active policies first, then scheduled ones, then those of a rollback, then candidates. A leader whose
+    /// active policies are not compiled delays its rounds.
+    fn rank(&self, state: &State) -> [bool; 3] {
+        let row = &state.slot(self.slot).row;
+        [row.active, row.target(), row.previous].map(|urgent| urgent != Some(self.digest))
+    }
+
+    /// Compiles the policy into the loader. If this super admitted it before, admission is skipped: a limit that was
+    /// lowered since then must not stop an active policy.
+    fn load_into(self, loader: &Loader) -> Result<(), LoadError> {
+        let Self { digest, slot, bytes, config, environment, was_admitted } = self;
+        if was_admitted {
+            return loader.load(digest, slot, &bytes, &config);
+        }
+
+        let Environment { wasi_answers, limits } = environment;
+        let admitted = admit_for_cluster(loader.engine(), slot, &bytes, &config, &limits, wasi_answers)?;
+        loader.insert(&admitted);
+        Ok(())
+    }
 }
 
 /// Says whether a caller is responsible for a policy.
@@ -81,8 +102,9 @@ impl PolicyManager {
     pub(crate) fn is_start_slow(&self) -> bool {
         let has_slow_file = self.file().as_ref().is_some_and(LoadedFile::has_slow_policy);
         self.inner.group.read(|state| {
-            let is_slow = |policy: &Digest| is_active(state, *policy) && !is_quick(state, *policy);
-            state.policies.keys().any(is_slow) || has_slow_file && state.meta.settled.0 == 0
+            let has_slow_active =
+                state.policies.keys().any(|policy| is_active(state, *policy) && !is_quick(state, *policy));
+            has_slow_active || has_slow_file && state.meta.settled.0 == 0
         })
     }
 
@@ -111,35 +133,42 @@ impl PolicyManager {
     ) -> Result<Option<Digest>, PolicyError> {
         let now = Instant::now();
         let seat = self.seat();
-        let is_waiting = |digest: &Digest| self.inner.failures.lock().get(digest).is_some_and(|retry| retry.due > now);
-        let needs_work = |digest: &Digest| !self.is_prepared(digest) && !is_waiting(digest) && !tried.contains(digest);
 
         let (all, next) = self.inner.group.read(|state| {
             let all: BTreeSet<Digest> = state.policies.keys().copied().collect();
             // The retry of a policy that the state no longer contains would stay due forever.
             self.inner.failures.lock().retain(|digest, _| all.contains(digest));
 
-            let digests = all.iter().filter(|digest| needs_work(digest) && selects(state, **digest));
-            let missing = digests.filter_map(|digest| MissingPolicy::of(state, *digest, seat));
-
-            // Compile active policies first, then scheduled ones, then those of a rollback, then candidates. A leader
-            // whose active policies are not compiled delays its rounds.
-            let next = missing.min_by_key(|policy| {
-                let row = &state.slot(policy.slot).row;
-                [row.active, row.target(), row.previous].map(|urgent| urgent != Some(policy.digest))
-            });
+            let due = all.iter().copied().filter(|digest| self.needs_compiling(digest, now) && !tried.contains(digest));
+            let selected = due.filter(|digest| selects(state, *digest));
+            let missing = selected.filter_map(|digest| MissingPolicy::of(state, digest, seat));
+            let next = missing.min_by_key(|policy| policy.rank(state));
             (all, next)
         });
 
         // A policy that is being staged is in the loader before it is in the state, and must stay there.
-        let was_removed = |digest: &Digest| known.contains(digest) && !all.contains(digest);
-        self.inner.loader.retain(|digest| !was_removed(digest));
+        self.inner.loader.retain(|digest| all.contains(digest) || !known.contains(digest));
         *known = all;
 
         let Some(next) = next else { return Ok(None) };
         let digest = next.digest;
-        let slot = next.slot;
-        match self.compile(next).await {
+        self.compile_and_report(next).await?;
+        Ok(Some(digest))
+    }
+
+    /// Whether a policy is not compiled, and does not wait for a later retry.
+    fn needs_compiling(&self, policy: &Digest, now: Instant) -> bool {
+        if self.is_prepared(policy) {
+            return false;
+        }
+        self.inner.failures.lock().get(policy).is_none_or(|retry| retry.due <= now)
+    }
+
+    /// Compiles a policy, and reports to the group whether it can run on this super.
+    async fn compile_and_report(&self, policy: MissingPolicy) -> Result<(), PolicyError> {
+        let digest = policy.digest;
+        let slot = policy.slot;
+        match self.compile(policy).await {
             Ok(()) => {
                 tracing::debug!(slot = slot.name(), policy = %digest, "policy compiled");
                 ignore_retryable(self.acknowledge(digest).await)?;
@@ -158,7 +187,7 @@ impl PolicyManager {
                 ignore_retryable(self.report_unready(digest, &why).await)?;
             }
         }
-        Ok(Some(digest))
+        Ok(())
     }
 
     /// Reports to the group that a policy cannot run on this super, unless the state already contains this report.
@@ -184,20 +213,11 @@ impl PolicyManager {
         })
     }
 
-    /// Compiles a policy. If this super admitted it before, admission is skipped: a limit that was lowered since then
-    /// must not stop an active policy.
     async fn compile(&self, policy: MissingPolicy) -> Result<(), LoadError> {
-        let MissingPolicy { digest, slot, bytes, config, environment, was_admitted } = policy;
-        let size = bytes.len();
-        let run = move |loader: &Loader| {
-            if was_admitted {
-                return loader.load(digest, slot, &bytes, &config);
-            }
-            let Environment { wasi_answers, limits } = environment;
-            loader.insert(&admit_for_cluster(loader.engine(), slot, &bytes, &config, &limits, wasi_answers)?);
-            Ok(())
-        };
-        self.with_loader(size, run).await.map_err(|_| LoadError::Panicked)?
+        let size = policy.bytes.len();
+        self.with_loader(size, move |loader: &Loader| policy.load_into(loader))
+            .await
+            .map_err(|_| LoadError::Panicked)?
     }
 
     /// Retries all failed compilations at once, and waits for the quick ones.
@@ -225,13 +245,12 @@ impl PolicyManager {
     /// # Errors
     /// [`PolicyError`] when the group has ended.
     pub async fn run(self, draining: CancellationToken) -> Result<(), PolicyError> {
-        let is_small = |state: &State, policy| !has_large_component(state, policy);
         let is_other_config =
             |state: &State, policy| has_large_component(state, policy) && self.has_compiled_component(state, policy);
 
         // A large component takes minutes, and must not hold up an urgent correction, which needs no such time.
         tokio::try_join!(
-            self.keep_compiled(&is_small, &draining),
+            self.keep_compiled(&has_small_component, &draining),
             self.keep_compiled(&is_other_config, &draining),
             self.keep_compiled(&has_large_component, &draining),
         )?;
@@ -312,6 +331,10 @@ fn is_quick(state: &State, policy: Digest) -> bool {
 
 fn has_large_component(state: &State, policy: Digest) -> bool {
     state.policies.get(&policy).is_some_and(|row| is_large(state.uploaded_bytes(&row.component)))
+}
+
+fn has_small_component(state: &State, policy: Digest) -> bool {
+    !has_large_component(state, policy)
 }
 
 /// The policies that can decide a round without a further request.

@@ -4,7 +4,7 @@
 //! would take over the whole group if the others followed on their own.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
@@ -103,23 +103,12 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
         return Err(RejoinError::Running);
     }
 
-    let stopped = state_file.try_exists()?.then(|| StoppedSuper::read(&state_file));
-    let has_state = stopped.is_some();
-    let mut seats = Vec::new();
-    let stopped = stopped.map(|read| {
-        let mut stopped = read?;
-        let applied = stopped.apply_log(&config.data_dir.join(LOG_FILE));
-        seats = other_supers::of_state(&stopped.state);
-        applied.map(|()| stopped)
-    });
+    let has_state = state_file.try_exists()?;
+    let OwnFiles { stopped, supers } =
+        if has_state { OwnFiles::from_state(&config.data_dir) } else { OwnFiles::from_token(&config.data_dir) };
+    let RestoredGroup { token, log_ends } = find_restored(config, supers).await?;
 
-    // When the command is repeated, only the token that it has left names the others.
-    if !has_state && let Some(token) = read_token(&token_file(&config.data_dir)) {
-        seats = token.supers;
-    }
-    let RestoredGroup { token, log_ends } = find_restored(config, seats).await?;
-
-    let (missed_rounds, overridden) = match check_files(stopped.transpose(), &log_ends) {
+    let (missed_rounds, overridden) = match check_files(stopped, &log_ends) {
         Ok(rounds) => (rounds, None),
         Err(refusal) if is_forced => (0, Some(refusal)),
         Err(refusal) => return Err(refusal),
@@ -135,6 +124,35 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
     let mut warnings = Vec::from_iter(overridden.as_ref().map(ToString::to_string));
     warnings.extend(old_folders::take_back_own_files(&config.data_dir).err());
     Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, warnings })
+}
+
+/// What the data folder of this super contains.
+struct OwnFiles {
+    /// `None` if the folder has no state. An error is only a refusal, which the operator can override.
+    stopped: Result<Option<StoppedSuper>, StoreError>,
+    /// The supers that the files name.
+    supers: Vec<PeerAddress>,
+}
+
+impl OwnFiles {
+    fn from_state(data_dir: &Path) -> Self {
+        let mut stopped = match StoppedSuper::read(&data_dir.join(STATE_FILE)) {
+            Ok(stopped) => stopped,
+            Err(error) => return Self { stopped: Err(error), supers: Vec::new() },
+        };
+
+        // The state names the supers even if the log cannot be applied.
+        let applied = stopped.apply_log(&data_dir.join(LOG_FILE));
+        let supers = other_supers::of_state(&stopped.state);
+        Self { stopped: applied.map(|()| Some(stopped)), supers }
+    }
+
+    /// When the command is repeated, only the token that it has left names the others.
+    fn from_token(data_dir: &Path) -> Self {
+        let token = read_token(&token_file(data_dir));
+        let supers = token.map(|token| token.supers).unwrap_or_default();
+        Self { stopped: Ok(None), supers }
+    }
 }
 
 /// Fails unless the cluster is known to have all decisions of the files. Returns the number of rounds that it lacks.
@@ -161,12 +179,15 @@ struct RestoredGroup {
 async fn find_restored(config: &Config, mut supers: Vec<PeerAddress>) -> Result<RestoredGroup, RejoinError> {
     let key = NodeKey::load(&config.key_file)?;
     let known = KnownPeers::read_only(&config.data_dir);
-    let is_new = |named: &&PeerAddress| supers.iter().all(|seat| host_port(seat) != host_port(named));
-    supers.extend(config.supers.iter().filter(is_new).cloned().collect::<Vec<_>>());
+
+    let mut from_config = config.supers.clone();
+    from_config.retain(|named| supers.iter().all(|seat| host_port(seat) != host_port(named)));
+    supers.extend(from_config);
     supers.retain(|to| to.key != Some(key.id()));
 
+    let answers = join_all(supers.iter().map(|to| ask(config, &key, &known, to))).await;
     let mut refusals = Vec::new();
-    for (to, answer) in supers.iter().zip(join_all(supers.iter().map(|to| ask(config, &key, &known, to))).await) {
+    for (to, answer) in supers.iter().zip(answers) {
         match answer {
             Ok(group) => return Ok(group),
             Err(error) => refusals.push((host_port(to), error)),

@@ -124,8 +124,9 @@ impl Calls {
     ) -> Result<LeaderAnswer<Vec<ProposeResult>>, CallError> {
         let count = commands.len();
         let message = pb::ForwardRequest { route: Some(route), commands };
-        let call = |mut client: RaftClient<Channel>| async move { client.forward(message).await };
-        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
+        let key = ChannelKey::of(route, to);
+
+        let answer = self.call(key, to, deadline, |mut client| async move { client.forward(message).await }).await?;
         check_answer(to, convert::read_forward_answer(answer, count))
     }
 
@@ -137,8 +138,9 @@ impl Calls {
         deadline: Instant,
     ) -> Result<LeaderAnswer<Option<RaftPlace>>, CallError> {
         let message = pb::ReadIndexRequest { route: Some(route) };
-        let call = |mut client: RaftClient<Channel>| async move { client.read_index(message).await };
-        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
+        let key = ChannelKey::of(route, to);
+
+        let answer = self.call(key, to, deadline, |mut client| async move { client.read_index(message).await }).await?;
         check_answer(to, convert::read_index_answer(answer))
     }
 
@@ -150,13 +152,9 @@ impl Calls {
         deadline: Instant,
     ) -> Result<Option<u64>, CallError> {
         let message = pb::ReadClockRequest { route: Some(route) };
-        let call = |mut client: RaftClient<Channel>| async move {
-            match client.read_clock(message).await {
-                Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
-                answer => answer.map(|answer| answer.map(|answer| Some(answer.clock_ms))),
-            }
-        };
-        self.call(ChannelKey::of(route, to), to, deadline, call).await
+        let key = ChannelKey::of(route, to);
+
+        self.call(key, to, deadline, |client| request_clock(client, message)).await
     }
 
     /// Forwards a membership change to the leader.
@@ -168,8 +166,9 @@ impl Calls {
         deadline: Instant,
     ) -> Result<LeaderAnswer<ChangeResult>, CallError> {
         let message = convert::write_change(route, change);
-        let call = |mut client: RaftClient<Channel>| async move { client.change(message).await };
-        let answer = self.call(ChannelKey::of(route, to), to, deadline, call).await?;
+        let key = ChannelKey::of(route, to);
+
+        let answer = self.call(key, to, deadline, |mut client| async move { client.change(message).await }).await?;
         check_answer(to, convert::read_change_answer(answer))
     }
 
@@ -182,8 +181,11 @@ impl Calls {
         reason: String,
     ) -> Result<(), CallError> {
         let message = pb::RemovedRequest { route: Some(route), at, reason };
-        let call = |mut client: RaftClient<Channel>| async move { client.removed(message).await };
-        self.call(ChannelKey::of(route, to), to, Instant::now() + REMOVED_WITHIN, call).await.map(|_| ())
+        let key = ChannelKey::of(route, to);
+        let deadline = Instant::now() + REMOVED_WITHIN;
+
+        self.call(key, to, deadline, |mut client| async move { client.removed(message).await }).await?;
+        Ok(())
     }
 
     /// Offers a replica id to an empty super. The inner `Err` is its reason to decline.
@@ -193,9 +195,10 @@ impl Calls {
         offer: &ReplicaOffer,
     ) -> Result<Result<AcceptedOffer, String>, CallError> {
         let message = convert::write_offer(offer);
-        let call = |mut client: RaftClient<Channel>| async move { client.invite(message).await };
         let key = ChannelKey { replica: offer.replica, node: to.key, only_listed_address: true };
-        let answer = self.call(key, to, Instant::now() + OFFER_WITHIN, call).await?;
+        let deadline = Instant::now() + OFFER_WITHIN;
+
+        let answer = self.call(key, to, deadline, |mut client| async move { client.invite(message).await }).await?;
         check_answer(to, convert::read_offer_answer(answer))
     }
 
@@ -236,25 +239,13 @@ impl Calls {
     }
 
     async fn channel(&self, key: ChannelKey, to: &Replica) -> Result<Channel, CallError> {
-        let known = |channels: &Channels| {
-            channels.get(&key).filter(|(address, _)| address == &to.address).map(|(_, channel)| channel.clone())
-        };
-        if let Some(channel) = known(&self.inner.channels.lock()) {
+        if let Some(channel) = self.known_channel(key, to) {
             return Ok(channel);
         }
 
-        let dialer = self.inner.dialer.clone();
-        let replica = to.clone();
-        let mut first: Option<Connecting> = Some(Box::pin(async move {
-            match key.only_listed_address {
-                true => dialer.dial_exact(&replica, Lane::Calls).await,
-                false => dialer.dial(&replica, Lane::Calls).await,
-            }
-        }));
-        let dial_once =
-            move || first.take().unwrap_or_else(|| Box::pin(async { Err(io::ErrorKind::NotConnected.into()) }));
+        let dial = self.dial_once(key, to);
         let endpoint = endpoint();
-        let mut connecting = pin!(endpoint.connect_with_connector(tonic_connector(Box::new(dial_once))));
+        let mut connecting = pin!(endpoint.connect_with_connector(tonic_connector(dial)));
 
         // Later callers share the connection, so its socket and its tasks must belong to the group's runtime.
         let connected = poll_fn(|context| {
@@ -269,6 +260,43 @@ impl Calls {
         }
         channels.insert(key, (to.address.clone(), channel.clone()));
         Ok(channel)
+    }
+
+    /// The open connection to a replica; `None` if there is none, or if the listed address has changed.
+    fn known_channel(&self, key: ChannelKey, to: &Replica) -> Option<Channel> {
+        let channels = self.inner.channels.lock();
+        let (address, channel) = channels.get(&key)?;
+        (*address == to.address).then(|| channel.clone())
+    }
+
+    /// A function that dials the replica at its first call. Later calls fail, which [`was_not_sent`] detects.
+    fn dial_once(&self, key: ChannelKey, to: &Replica) -> Box<dyn FnMut() -> Connecting + Send> {
+        let dialer = self.inner.dialer.clone();
+        let replica = to.clone();
+        let mut first: Option<Connecting> = Some(Box::pin(async move {
+            match key.only_listed_address {
+                true => dialer.dial_exact(&replica, Lane::Calls).await,
+                false => dialer.dial(&replica, Lane::Calls).await,
+            }
+        }));
+
+        Box::new(move || first.take().unwrap_or_else(not_connected))
+    }
+}
+
+fn not_connected() -> Connecting {
+    Box::pin(async { Err(io::ErrorKind::NotConnected.into()) })
+}
+
+/// Asks a replica for its clock. The answer is `None` if its release lacks the call.
+async fn request_clock(
+    mut client: RaftClient<Channel>,
+    message: pb::ReadClockRequest,
+) -> Result<tonic::Response<Option<u64>>, Status> {
+    match client.read_clock(message).await {
+        Ok(response) => Ok(response.map(|answer| Some(answer.clock_ms))),
+        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
+        Err(status) => Err(status),
     }
 }
 

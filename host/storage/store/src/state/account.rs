@@ -89,27 +89,30 @@ impl RewardQuery<'_> {
         others: Vec<AccountLine>,
         has_others: bool,
     ) -> Result<Page<AccountLine, LineKey>, StoreError> {
-        let key = |item: &AccountLine| LineKey::of_line(&item.line);
         let direction = direction_of(seek.as_ref());
         let rewards = self.rewards(reader, seek)?;
         let mut items = [others, rewards.lines].concat();
-        items.sort_by_key(key);
+        items.sort_by_key(line_key);
 
         // Beyond the last round that was read, rewards are missing. Leave out the other lines from there too, so that
         // the page has no gaps.
-        let stopped_at = rewards.read_up_to.map(|last| match direction {
-            Direction::Forward => {
-                items.retain(|item| item.line.index <= last);
-                LineKey { index: last, part: u32::MAX }
+        let mut stopped_at = None;
+        if let Some(last) = rewards.read_up_to {
+            match direction {
+                Direction::Forward => {
+                    items.retain(|item| item.line.index <= last);
+                    stopped_at = Some(LineKey { index: last, part: u32::MAX });
+                }
+                Direction::Backward => {
+                    items.retain(|item| item.line.index >= last);
+                    stopped_at = Some(LineKey { index: last, part: 0 });
+                }
             }
-            Direction::Backward => {
-                items.retain(|item| item.line.index >= last);
-                LineKey { index: last, part: 0 }
-            }
-        });
+        }
 
         let has_others = has_others || rewards.has_others;
-        Ok(Page::new(items, self.limit, direction, has_others, key).stopped_at(direction, stopped_at, has_others))
+        let page = Page::new(items, self.limit, direction, has_others, line_key);
+        Ok(page.stopped_at(direction, stopped_at, has_others))
     }
 
     fn rewards(self, reader: &ReadTransaction, seek: Option<Seek<LineKey>>) -> Result<RewardLines, StoreError> {
@@ -149,11 +152,6 @@ impl RewardQuery<'_> {
         let rounds = reader.open_table(ROUNDS)?;
         let columns_table = reader.open_table(COLUMNS)?;
         let day_points = reader.open_table(DAY_POINTS)?;
-        let is_wanted = |item: &AccountLine| match seek {
-            None => true,
-            Some(Seek::After(after)) => LineKey::of_line(&item.line) > after,
-            Some(Seek::Before(before)) => LineKey::of_line(&item.line) < before,
-        };
 
         let mut rewards = RewardLines { lines: Vec::new(), read_up_to: None, has_others: false };
         let mut entries = 0;
@@ -176,22 +174,32 @@ impl RewardQuery<'_> {
                 Source::Day(row) => {
                     let (key, row) = row?;
                     let day = day::decode_row(key.value(), row.value())?;
-                    let mut earned = 0_i64;
-                    let mut lost = 0_i64;
-                    for number in self.numbers {
-                        let points = day.points(&day_points, *number)?;
-                        earned = earned.saturating_add_unsigned(points.0);
-                        lost = lost.saturating_sub_unsigned(points.1);
-                    }
-
+                    let lines = self.day_lines(&day, &day_points)?;
                     last = Some(day.last.index);
-                    let lines = [self.line(&day, earned, EARNED_PART), self.line(&day, lost, LOST_PART)];
-                    let sum = |line| AccountLine { line, code: 0, first_round: Some(day.first.round) };
-                    rewards.lines.extend(lines.into_iter().flatten().map(sum).filter(is_wanted));
+                    rewards.lines.extend(lines.into_iter().filter(|item| is_beyond(seek, line_key(item))));
                 }
             }
         }
         Ok(rewards)
+    }
+
+    /// The lines with the points that the member earned and lost in a day. A sum of zero has no line.
+    fn day_lines(
+        self,
+        day: &Day,
+        day_points: &impl ReadableTable<&'static [u8], &'static [u8]>,
+    ) -> Result<Vec<AccountLine>, StoreError> {
+        let mut earned = 0_i64;
+        let mut lost = 0_i64;
+        for number in self.numbers {
+            let (earned_by_number, lost_by_number) = day.points(day_points, *number)?;
+            earned = earned.saturating_add_unsigned(earned_by_number);
+            lost = lost.saturating_sub_unsigned(lost_by_number);
+        }
+
+        let first_round = Some(day.first.round);
+        let lines = [self.line(day, earned, EARNED_PART), self.line(day, lost, LOST_PART)];
+        Ok(lines.into_iter().flatten().map(|line| AccountLine { line, code: 0, first_round }).collect())
     }
 
     /// The line with the points that the member earned or lost in a round; `None` if its points did not change.
@@ -233,13 +241,14 @@ impl Store {
         time_ms: u64,
     ) -> Result<Option<(RoundId, RoundId)>, StoreError> {
         let reader = self.reader()?;
-        let mut across = None;
         let meta = meta::read(&reader)?.unwrap_or_default();
-        let time_of = |settled: &Settled| meta.ordered_ms(settled.index, settled.now_ms);
 
+        let mut across = None;
         each_u64_row(&reader, DAYS, |key, row| {
             let day = day::decode_row(key, row)?;
-            if time_of(&day.first) < time_ms && time_ms <= time_of(&day.last) {
+            let first_ms = meta.ordered_ms(day.first.index, day.first.now_ms);
+            let last_ms = meta.ordered_ms(day.last.index, day.last.now_ms);
+            if first_ms < time_ms && time_ms <= last_ms {
                 across = Some(day);
             }
             Ok(())
@@ -271,25 +280,57 @@ impl Store {
         seek: Option<Seek<LineKey>>,
         read: impl FnOnce(Option<Seek<LineKey>>) -> Result<Page<AccountLine, LineKey>, StoreError>,
     ) -> Result<Option<Page<AccountLine, LineKey>>, StoreError> {
-        let days = || self.reader()?.open_table(DAYS).map_err(disk_error);
-        let summed_until = day_at(&days()?, LogIndex(u64::MAX))?.map(|day| day.last.index);
-
-        let unmark =
-            |key: LineKey| if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key };
+        let summed_until = self.read_day_at(LogIndex(u64::MAX))?.map(|day| day.last.index);
         let page = read(seek.map(|seek| seek.map(unmark)))?;
+
         if let Some(seek) = seek
-            && let Some(day) = day_at(&days()?, seek.key().index)?
-            && (seek == Seek::Before(LineKey { index: day.last.index, part: u32::MAX })
-                || seek.key().part & UNSUMMED != 0 && seek.key().index < day.last.index)
+            && let Some(day) = self.read_day_at(seek.key().index)?
+            && splits_sum(seek, &day)
         {
             return Ok(None);
         }
 
-        let mark = |key: LineKey| {
-            if Some(key.index) > summed_until { LineKey { part: key.part | UNSUMMED, ..key } } else { key }
-        };
-        Ok(Some(Page { next: page.next.map(mark), previous: page.previous.map(mark), ..page }))
+        let next = page.next.map(|key| mark_if_unsummed(key, summed_until));
+        let previous = page.previous.map(|key| mark_if_unsummed(key, summed_until));
+        Ok(Some(Page { next, previous, ..page }))
     }
+
+    /// Calls [`day_at`] in a new transaction, which sees the latest sums.
+    fn read_day_at(&self, index: LogIndex) -> Result<Option<Day>, StoreError> {
+        let days = self.reader()?.open_table(DAYS).map_err(disk_error)?;
+        day_at(&days, index)
+    }
+}
+
+const fn line_key(item: &AccountLine) -> LineKey {
+    LineKey::of_line(&item.line)
+}
+
+/// Whether a key lies on the side of a position that is read.
+fn is_beyond(seek: Option<Seek<LineKey>>, key: LineKey) -> bool {
+    match seek {
+        None => true,
+        Some(Seek::After(after)) => key > after,
+        Some(Seek::Before(before)) => key < before,
+    }
+}
+
+/// Sets [`UNSUMMED`] in a position that follows all sums.
+fn mark_if_unsummed(key: LineKey, summed_until: Option<LogIndex>) -> LineKey {
+    if Some(key.index) > summed_until { LineKey { part: key.part | UNSUMMED, ..key } } else { key }
+}
+
+/// Clears [`UNSUMMED`], unless the position is that of a reward.
+const fn unmark(key: LineKey) -> LineKey {
+    if key.part < EARNED_PART { LineKey { part: key.part & !UNSUMMED, ..key } } else { key }
+}
+
+/// Whether a position dates from before the rounds of `day` became a sum, and lies between them.
+fn splits_sum(seek: Seek<LineKey>, day: &Day) -> bool {
+    let key = seek.key();
+    let was_unsummed = key.part & UNSUMMED != 0;
+    let is_before_last_round = seek == Seek::Before(LineKey { index: day.last.index, part: u32::MAX });
+    is_before_last_round || was_unsummed && key.index < day.last.index
 }
 
 /// See [`Store::line_keys_between`].
@@ -299,20 +340,17 @@ pub(crate) fn line_keys_between(
     to_ms: u64,
 ) -> Result<(LineKey, LineKey), StoreError> {
     let rounds = reader.open_table(ROUNDS)?;
-    let key_of = |round: u64| {
-        let row = rounds.get(round)?;
-        row.map(|row| round::decode_head(round, row.value()).map(|record| reward_key(&record))).transpose()
-    };
-
     let meta = meta::read(reader)?.unwrap_or_default();
     let first = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= from_ms)?;
-    let end = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
-    let start = match first.0.checked_sub(1) {
-        Some(previous) => key_of(previous)?,
+    let after_last = first_round(&rounds, |record| meta.ordered_ms(record.index, record.now_ms) >= to_ms)?;
+
+    let previous_key = match first.0.checked_sub(1) {
+        Some(previous) => read_reward_key(&rounds, previous)?,
         None => None,
     };
-    let mut start = start.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
-    let mut end = key_of(end.0)?.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
+    let mut start = previous_key.unwrap_or(LineKey { index: LogIndex(0), part: 0 });
+    let next_key = read_reward_key(&rounds, after_last.0)?;
+    let mut end = next_key.unwrap_or(LineKey { index: LogIndex(u64::MAX), part: u32::MAX });
 
     each_u64_row(reader, DAYS, |key, row| {
         let last = day::decode_row(key, row)?.last;
@@ -326,6 +364,13 @@ pub(crate) fn line_keys_between(
         Ok(())
     })?;
     Ok((start, end))
+}
+
+/// The [`reward_key`] of a round; `None` if the round is not stored.
+fn read_reward_key(rounds: &impl ReadableTable<u64, &'static [u8]>, round: u64) -> Result<Option<LineKey>, StoreError> {
+    let Some(row) = rounds.get(round)? else { return Ok(None) };
+    let record = round::decode_head(round, row.value())?;
+    Ok(Some(reward_key(&record)))
 }
 
 /// The last day that begins at or before a log index.

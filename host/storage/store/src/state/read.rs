@@ -75,13 +75,9 @@ impl Store {
         };
         let has_others = others.transpose()?.is_some_and(|mut others| others.next().is_some());
 
-        let decode = |row: RoundRow<'_>| {
-            let (key, row) = row?;
-            round::decode_head(key.value(), row.value())
-        };
         let direction = direction_of(seek.as_ref());
-        let items = direction.take(range?.map(decode), limit + 1);
-        let items = items.into_iter().collect::<Result<_, _>>()?;
+        let records = direction.take(range?.map(decode_round_row), limit + 1);
+        let items = records.into_iter().collect::<Result<_, _>>()?;
         Ok(Page::new(items, limit, direction, has_others, |record: &RoundRecord| record.round))
     }
 
@@ -155,11 +151,13 @@ impl Store {
         };
 
         let by_node = reader.open_table(MOVES_BY_NODE)?;
-        let row_key = |node, key| MoveKey { node, ..key }.to_bytes_by_node().to_vec();
-        let end = |row: &Replacement| MoveKey { round: row.round, index: LogIndex(row.index.0 + 1), node };
-        let former = replaced_key::leading_to(&reader, &node)?;
-        let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
-        let mut rows = scan_keys(&by_node, keys, row_key, seek, limit)?;
+        let mut spans = Vec::new();
+        for former in replaced_key::leading_to(&reader, &node)? {
+            let end = MoveKey { round: former.round, index: LogIndex(former.index.0 + 1), node };
+            spans.push(NodeSpan { node: former.old, end: Some(end) });
+        }
+        spans.push(NodeSpan { node, end: None });
+        let mut rows = scan_keys(&by_node, spans, move_index_key, seek, limit)?;
 
         let mut moves_of_node = Vec::new();
         for (key, _) in std::mem::take(&mut rows.rows) {
@@ -213,22 +211,24 @@ impl Store {
         let reader = self.reader()?;
 
         let by_key = reader.open_table(LINES_BY_KEY)?;
-        let row_key = |node: NodeId, key: LineKey| [node.0.as_slice(), &key.to_bytes()].concat();
-        let end = |row: &Replacement| LineKey { index: LogIndex(row.index.0 + 1), part: 0 };
         let former = replaced_key::leading_to(&reader, &node)?;
-        let keys = former.iter().map(|row| (row.old, Some(end(row)))).chain([(node, None)]);
-        let Rows { rows, direction, has_others } = scan_keys(&by_key, keys, row_key, seek, limit)?;
+        let mut spans = Vec::new();
+        for row in &former {
+            let end = LineKey { index: LogIndex(row.index.0 + 1), part: 0 };
+            spans.push(NodeSpan { node: row.old, end: Some(end) });
+        }
+        spans.push(NodeSpan { node, end: None });
+        let Rows { rows, direction, has_others } = scan_keys(&by_key, spans, line_index_key, seek, limit)?;
 
-        let continued = |account: Account| {
-            if former.iter().any(|row| account == Account::Earned(row.old)) { Account::Earned(node) } else { account }
-        };
         let lines = reader.open_table(LINES)?;
         let mut items = Vec::<AccountLine>::new();
         for (key, _) in rows {
             let Some(key) = key.get(32..) else { continue };
             if let Some(row) = lines.get(key)? {
                 let line = line::decode_row(key, row.value())?;
-                items.push(LedgerLine { from: continued(line.from), to: continued(line.to), ..line }.into());
+                let from = continued_account(line.from, &former, node);
+                let to = continued_account(line.to, &former, node);
+                items.push(LedgerLine { from, to, ..line }.into());
             }
         }
 
@@ -255,7 +255,6 @@ impl Store {
         limit: usize,
     ) -> Result<Page<LedgerLine, LineKey>, StoreError> {
         let lines = self.reader()?.open_table(LINES)?;
-        let is_treasury_line = |line: &LedgerLine| line.from == Account::Treasury || line.to == Account::Treasury;
         let seek = seek.map(|seek| seek.map(LineKey::to_bytes));
         filtered_page(&lines, seek, limit.clamp(1, PAGE), line::decode_row, is_treasury_line, LineKey::of_line)
     }
@@ -266,6 +265,31 @@ impl Store {
         let bytes = crate::disk::file_format::read_history_size(&self.database.begin_read()?)?;
         Ok(bytes.span + bytes.audit)
     }
+}
+
+fn decode_round_row(row: RoundRow<'_>) -> Result<RoundRecord, StoreError> {
+    let (key, row) = row?;
+    round::decode_head(key.value(), row.value())
+}
+
+/// The key of a row of `MOVES_BY_NODE`.
+fn move_index_key(node: NodeId, key: MoveKey) -> Vec<u8> {
+    MoveKey { node, ..key }.to_bytes_by_node().to_vec()
+}
+
+/// The key of a row of `LINES_BY_KEY`.
+fn line_index_key(node: NodeId, key: LineKey) -> Vec<u8> {
+    [node.0.as_slice(), &key.to_bytes()].concat()
+}
+
+/// Replaces the account `earned` of a former key with that of `node`, which continues it.
+fn continued_account(account: Account, former: &[Replacement], node: NodeId) -> Account {
+    let is_former = former.iter().any(|row| account == Account::Earned(row.old));
+    if is_former { Account::Earned(node) } else { account }
+}
+
+fn is_treasury_line(line: &LedgerLine) -> bool {
+    line.from == Account::Treasury || line.to == Account::Treasury
 }
 
 /// The direction in which a page is read: without a position, from the newest item.
@@ -331,11 +355,18 @@ fn scan<K: AsRef<[u8]>>(table: &BytesReader, seek: Option<Seek<K>>, limit: usize
     scan_between(table, (&[], END), seek, limit)
 }
 
-/// Reads an index that is sorted by node and then by time, as one list for several nodes. The part of each node ends before
-/// a position, if it has one. `row_key` builds the key of a row.
+/// The rows of one node in an index.
+struct NodeSpan<K> {
+    node: NodeId,
+    /// The rows end before this position; `None` = all rows of the node.
+    end: Option<K>,
+}
+
+/// Reads an index that is sorted by node and then by time, as one list for several nodes. `row_key` builds the key of a
+/// row.
 fn scan_keys<K: Copy>(
     index: &BytesReader,
-    nodes: impl Iterator<Item = (NodeId, Option<K>)>,
+    spans: Vec<NodeSpan<K>>,
     row_key: impl Fn(NodeId, K) -> Vec<u8>,
     seek: Option<Seek<K>>,
     limit: usize,
@@ -343,13 +374,22 @@ fn scan_keys<K: Copy>(
     let direction = direction_of(seek.as_ref());
     let mut by_time = BTreeMap::new();
     let mut has_others = false;
-    for (node, end) in nodes {
-        let end = end.map_or_else(|| [node.0.as_slice(), END].concat(), |end| row_key(node, end));
-        let part = scan_between(index, (&node.0, &end), seek.map(|seek| seek.map(|key| row_key(node, key))), limit)?;
+    for NodeSpan { node, end } in spans {
+        let end_key = match end {
+            Some(end) => row_key(node, end),
+            None => [node.0.as_slice(), END].concat(),
+        };
+        let node_seek = seek.map(|seek| seek.map(|key| row_key(node, key)));
+        let part = scan_between(index, (&node.0, &end_key), node_seek, limit)?;
         has_others |= part.has_others;
+
         // A line between two of the nodes is in the index twice.
-        by_time.extend(part.rows.into_iter().map(|row| (row.0.get(node.0.len()..).map(<[u8]>::to_vec), row)));
+        for (key, value) in part.rows {
+            let time_key = key.get(node.0.len()..).map(<[u8]>::to_vec);
+            by_time.insert(time_key, (key, value));
+        }
     }
+
     Ok(Rows { rows: direction.take(by_time.into_values(), limit + 1), direction, has_others })
 }
 

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::read_text;
-use commands::spreadsheet::{Table, whole_number};
+use commands::spreadsheet::{LineError, Table, whole_number};
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
 use kernel::base::text::lookalike_in_line;
-use toml::de::DeTable;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 /// Maximum size of a file; enough for the maximum number of lines.
 const FILE_BYTES: u64 = 8 << 20;
@@ -36,34 +37,48 @@ pub struct Line {
 pub fn read(file: &Path) -> Result<Vec<Line>, Failure> {
     let location = file.display().to_string();
     let hint = "see `pingward compensate --help` for the format";
-    let failed = |message: String| Failure::new(message, hint).at(location.clone());
 
     let text = read_text(file, "the file", FILE_BYTES, hint)?;
     let is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
     let parsed = if is_toml { from_toml(&text) } else { from_csv(&text) };
 
-    match parsed {
-        Ok(lines) if lines.is_empty() => Err(failed("the file has no lines".into())),
+    let message = match parsed {
+        Ok(lines) if lines.is_empty() => "the file has no lines".to_string(),
         Ok(lines) if lines.len() > COMPENSATIONS => {
-            Err(failed(format!("the file has {} lines; the limit is {COMPENSATIONS}: split it", lines.len())))
+            format!("the file has {} lines; the limit is {COMPENSATIONS}: split it", lines.len())
         }
-        Ok(lines) => Ok(lines),
-        Err(problems) => {
-            let mut message = String::from("nothing was paid, because some lines are invalid:");
-            for (line, problem) in problems.iter().take(MAX_LISTED) {
-                message.push_str(&format!("\n  {location}:{line}: {problem}"));
-            }
-            if problems.len() > MAX_LISTED {
-                message.push_str(&format!("\n  and {} more", problems.len() - MAX_LISTED));
-            }
-            Err(failed(message))
-        }
+        Ok(lines) => return Ok(lines),
+        Err(problems) => list_problems(&problems, &location),
+    };
+    Err(Failure::new(message, hint).at(location))
+}
+
+/// Why a line of the file is invalid. Problems are ordered by their lines.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Problem {
+    /// Line number in the file, from 1.
+    line: usize,
+    message: String,
+}
+
+impl Problem {
+    fn new(line: usize, message: impl Into<String>) -> Self {
+        Self { line, message: message.into() }
     }
 }
 
-type Problems = Vec<(usize, String)>;
+fn list_problems(problems: &[Problem], location: &str) -> String {
+    let mut text = String::from("nothing was paid, because some lines are invalid:");
+    for Problem { line, message } in problems.iter().take(MAX_LISTED) {
+        text.push_str(&format!("\n  {location}:{line}: {message}"));
+    }
+    if problems.len() > MAX_LISTED {
+        text.push_str(&format!("\n  and {} more", problems.len() - MAX_LISTED));
+    }
+    text
+}
 
-fn collect(results: impl Iterator<Item = Result<Line, (usize, String)>>) -> Result<Vec<Line>, Problems> {
+fn collect(results: impl Iterator<Item = Result<Line, Problem>>) -> Result<Vec<Line>, Vec<Problem>> {
     let mut lines = Vec::new();
     let mut problems = Vec::new();
     for result in results {
@@ -76,85 +91,40 @@ fn collect(results: impl Iterator<Item = Result<Line, (usize, String)>>) -> Resu
     if problems.is_empty() { Ok(lines) } else { Err(problems) }
 }
 
-fn from_csv(text: &str) -> Result<Vec<Line>, Problems> {
-    collect(Table::read(text, COLUMNS).rows.into_iter().map(|(number, cells)| {
-        let [node, points, round, reason] = cells.map_err(|problem| (number, problem.to_string()))?;
-        let integer =
-            |name: &str, text: &str| whole_number(text).map_err(|problem| (number, format!("{name} {problem}")));
-        validate_line(number, node, integer("points", &points)?, integer("round", &round)?, reason)
-    }))
+fn from_csv(text: &str) -> Result<Vec<Line>, Vec<Problem>> {
+    let rows = Table::read(text, COLUMNS).rows;
+    collect(rows.into_iter().map(|(number, cells)| read_csv_line(number, cells)))
 }
 
-fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
-    let line_of = |at: usize| text.get(..at).unwrap_or(text).matches('\n').count() + 1;
+fn read_csv_line(number: usize, cells: Result<[String; 4], LineError>) -> Result<Line, Problem> {
+    let [node, points, round, reason] = cells.map_err(|error| Problem::new(number, error.to_string()))?;
+    let points = whole_number(&points).map_err(|error| Problem::new(number, format!("points {error}")))?;
+    let round = whole_number(&round).map_err(|error| Problem::new(number, format!("round {error}")))?;
+    validate_line(number, node, points, round, reason)
+}
+
+fn from_toml(text: &str) -> Result<Vec<Line>, Vec<Problem>> {
     let (table, errors) = DeTable::parse_recoverable(text);
     if !errors.is_empty() {
-        let mut syntax_errors: Problems = Vec::new();
-        for error in errors {
-            let at = error.span().map_or(0, |span| span.start);
-            let message = match lookalike_in_line(text, at) {
-                Some(found) => format!("{found} is only allowed within quotes: {}", found.hint()),
-                None => error.message().into(),
-            };
-            syntax_errors.push((line_of(at), message));
-        }
+        let mut problems: Vec<Problem> = errors.iter().map(|error| syntax_problem(text, error)).collect();
         // A single character can cause several errors.
-        syntax_errors.dedup();
-        return Err(syntax_errors);
+        problems.dedup();
+        return Err(problems);
     }
 
-    let mut problems = Problems::new();
-    let mut tables = Vec::new();
+    let mut problems = Vec::new();
+    let mut items = Vec::new();
     for (key, value) in table.get_ref() {
         match value.get_ref().as_array().filter(|_| key.get_ref() == "line") {
-            Some(items) => tables.extend(items.iter()),
-            None => problems.push((
-                line_of(key.span().start),
-                format!("unknown key `{}`; write each line as a table [[line]]", key.get_ref()),
-            )),
+            Some(array) => items.extend(array.iter()),
+            None => {
+                let message = format!("unknown key `{}`; write each line as a table [[line]]", key.get_ref());
+                problems.push(Problem::new(line_of(text, key.span().start), message));
+            }
         }
     }
 
-    let read = collect(tables.into_iter().map(|item| {
-        let number = line_of(item.span().start);
-        let table =
-            item.get_ref().as_table().ok_or_else(|| (number, "write each line as a table [[line]]".to_string()))?;
-        if let Some((key, _)) = table.iter().find(|(key, _)| !COLUMNS.contains(&key.get_ref().as_ref())) {
-            return Err((
-                line_of(key.span().start),
-                format!("unknown key `{}`; a line has {}", key.get_ref(), COLUMNS.join(", ")),
-            ));
-        }
-
-        let get = |name: &str| {
-            let found = table.iter().find(|(key, _)| key.get_ref() == name).map(|(_, value)| value);
-            found.ok_or_else(|| (number, format!("`{name}` is missing")))
-        };
-        let text_field = |name: &str| {
-            let value = get(name)?;
-            let text = value
-                .get_ref()
-                .as_str()
-                .ok_or_else(|| (line_of(value.span().start), format!("`{name}` must be text in quotes")))?;
-            Ok(text.to_string())
-        };
-        let integer_field = |name: &str| {
-            let value = get(name)?;
-            let integer = value.get_ref().as_integer();
-            let number = integer.and_then(|integer| i128::from_str_radix(integer.as_str(), integer.radix()).ok());
-            number.ok_or_else(|| (line_of(value.span().start), format!("`{name}` must be a whole number")))
-        };
-
-        validate_line(
-            number,
-            text_field("node")?,
-            integer_field("points")?,
-            integer_field("round")?,
-            text_field("reason")?,
-        )
-    }));
-
-    match read {
+    match collect(items.into_iter().map(|item| read_toml_line(text, item))) {
         Ok(lines) if problems.is_empty() => Ok(lines),
         Ok(_) => Err(problems),
         Err(more) => {
@@ -165,27 +135,89 @@ fn from_toml(text: &str) -> Result<Vec<Line>, Problems> {
     }
 }
 
-fn validate_line(
+/// The number of the line that contains the byte `at`, from 1.
+fn line_of(text: &str, at: usize) -> usize {
+    text.get(..at).unwrap_or(text).matches('\n').count() + 1
+}
+
+fn syntax_problem(text: &str, error: &toml::de::Error) -> Problem {
+    let at = error.span().map_or(0, |span| span.start);
+    let message = match lookalike_in_line(text, at) {
+        Some(found) => format!("{found} is only allowed within quotes: {}", found.hint()),
+        None => error.message().into(),
+    };
+    Problem::new(line_of(text, at), message)
+}
+
+fn read_toml_line(text: &str, item: &Spanned<DeValue<'_>>) -> Result<Line, Problem> {
+    let number = line_of(text, item.span().start);
+    let Some(table) = item.get_ref().as_table() else {
+        return Err(Problem::new(number, "write each line as a table [[line]]"));
+    };
+    if let Some((key, _)) = table.iter().find(|(key, _)| !COLUMNS.contains(&key.get_ref().as_ref())) {
+        let message = format!("unknown key `{}`; a line has {}", key.get_ref(), COLUMNS.join(", "));
+        return Err(Problem::new(line_of(text, key.span().start), message));
+    }
+
+    let fields = TomlFields { file_text: text, number, table };
+    let node = fields.text("node")?;
+    let points = fields.integer("points")?;
+    let round = fields.integer("round")?;
+    let reason = fields.text("reason")?;
+    validate_line(number, node, points, round, reason)
+}
+
+/// The fields of one table `[[line]]`.
+struct TomlFields<'a, 'i> {
+    file_text: &'a str,
+    /// The line in which the table begins.
     number: usize,
-    node: String,
-    points: i128,
-    round: i128,
-    reason: String,
-) -> Result<Line, (usize, String)> {
-    let wrong = |message: String| Err((number, message));
+    table: &'a DeTable<'i>,
+}
+
+impl<'i> TomlFields<'_, 'i> {
+    fn get(&self, name: &str) -> Result<&Spanned<DeValue<'i>>, Problem> {
+        match self.table.iter().find(|(key, _)| key.get_ref() == name) {
+            Some((_, value)) => Ok(value),
+            None => Err(Problem::new(self.number, format!("`{name}` is missing"))),
+        }
+    }
+
+    fn text(&self, name: &str) -> Result<String, Problem> {
+        let value = self.get(name)?;
+        match value.get_ref().as_str() {
+            Some(text) => Ok(text.to_string()),
+            None => Err(self.problem_at(value, format!("`{name}` must be text in quotes"))),
+        }
+    }
+
+    fn integer(&self, name: &str) -> Result<i128, Problem> {
+        let value = self.get(name)?;
+        let integer = value.get_ref().as_integer();
+        let number = integer.and_then(|integer| i128::from_str_radix(integer.as_str(), integer.radix()).ok());
+        number.ok_or_else(|| self.problem_at(value, format!("`{name}` must be a whole number")))
+    }
+
+    fn problem_at(&self, value: &Spanned<DeValue<'_>>, message: String) -> Problem {
+        Problem::new(line_of(self.file_text, value.span().start), message)
+    }
+}
+
+fn validate_line(number: usize, node: String, points: i128, round: i128, reason: String) -> Result<Line, Problem> {
     let points = i64::try_from(points).ok().filter(|points| (1..=COMPENSATION_POINTS).contains(points));
     let (Some(points), Ok(round)) = (points, u64::try_from(round)) else {
-        return wrong(format!("points must be 1 to {COMPENSATION_POINTS}, and the round 0 or more"));
+        let message = format!("points must be 1 to {COMPENSATION_POINTS}, and the round 0 or more");
+        return Err(Problem::new(number, message));
     };
 
     if node.is_empty() {
-        return wrong("the node is missing".into());
+        return Err(Problem::new(number, "the node is missing"));
     }
     if reason.is_empty() {
-        return wrong("the reason is missing".into());
+        return Err(Problem::new(number, "the reason is missing"));
     }
     if let Err(error) = plain::check_chars(&reason, REASON_CHARS) {
-        return wrong(format!("the reason: {error}"));
+        return Err(Problem::new(number, format!("the reason: {error}")));
     }
 
     Ok(Line { number, node, points, round, reason })
@@ -234,14 +266,15 @@ mod tests {
 
         let curly = from_toml("[[line]]\nnode = “a”\n").unwrap_err();
         let expected = "a curly quote “ (U+201C) is only allowed within quotes: replace it with the straight quote \"";
-        assert_eq!(curly, [(2, expected.to_string())]);
+        assert_eq!(curly, [Problem::new(2, expected)]);
     }
 
     #[test]
     fn every_invalid_line_is_reported_with_its_number() {
         let csv = "a,1,1,x\nb,one,1,x\nc,1,1\nd,0,1,x\ne,1,-1,x\n,1,1,x\nf,1,1,\ng,1,1,\"x\n";
         let problems = from_csv(csv).unwrap_err();
-        let messages: Vec<String> = problems.iter().map(|(line, message)| format!("{line} {message}")).collect();
+        let messages: Vec<String> =
+            problems.iter().map(|Problem { line, message }| format!("{line} {message}")).collect();
         let bounds = "points must be 1 to 1000000000000, and the round 0 or more";
         assert_eq!(
             messages,
@@ -259,7 +292,8 @@ mod tests {
         let toml =
             "x = 1\n[[line]]\nnode = \"a\"\npoint = 5\n[[line]]\nnode = 1\npoints = 5\nround = 1\nreason = \"x\"\n";
         let problems = from_toml(toml).unwrap_err();
-        let messages: Vec<String> = problems.iter().map(|(line, message)| format!("{line} {message}")).collect();
+        let messages: Vec<String> =
+            problems.iter().map(|Problem { line, message }| format!("{line} {message}")).collect();
         assert_eq!(
             messages,
             [

@@ -27,8 +27,20 @@ pub struct LabelFile {
     pub skipped: SkippedLines,
 }
 
-/// The cells of one row, by the keys of their columns. An empty cell removes its label.
-type Cells = BTreeMap<String, String>;
+struct Row {
+    /// From 1. In JSON, it is the number of the object.
+    line: usize,
+    /// The cells by the keys of their columns. An empty cell removes its label.
+    cells: BTreeMap<String, String>,
+}
+
+struct Header {
+    separator: char,
+    /// The key of each column; empty if the column has no name.
+    keys: Vec<String>,
+}
+
+type JsonObject<'a> = BTreeMap<String, &'a RawValue>;
 
 impl LabelFile {
     pub fn read(file: &Path) -> Result<Self, Failure> {
@@ -42,15 +54,14 @@ impl LabelFile {
         let is_json = text.trim_start().starts_with(['[', '{']);
         let rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
 
-        let keys: BTreeSet<String> = rows.iter().flat_map(|(_, cells)| cells.keys()).cloned().collect();
+        let keys: BTreeSet<String> = rows.iter().flat_map(|row| row.cells.keys()).cloned().collect();
         for key in keys.iter().filter(|key| *key != NODE) {
             check_column(key, &rows)?;
         }
 
-        for (line, mut cells) in rows {
+        for Row { line, mut cells } in rows {
             let node = cells.remove(NODE).unwrap_or_default();
-            let value = |cell: String| if cell.is_empty() { None } else { Some(LabelValue::Text(cell)) };
-            let labels = cells.into_iter().map(|(key, cell)| (key, value(cell)));
+            let labels = cells.into_iter().map(|(key, cell)| (key, label_value(cell)));
             file.rows.push(LabelRowBody { node, labels: labels.collect() });
             file.lines.push(line);
         }
@@ -58,15 +69,18 @@ impl LabelFile {
     }
 }
 
-fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cells)>, Failure> {
-    // A table that was copied from a ticket or a chat keeps the fence of its block.
-    let is_content = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with("```");
+fn label_value(cell: String) -> Option<LabelValue> {
+    if cell.is_empty() { None } else { Some(LabelValue::Text(cell)) }
+}
+
+fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<Row>, Failure> {
     let mut lines = (1..).zip(text.lines()).filter(|(_, line)| is_content(line));
 
     // Titles and comments may precede the header.
-    let header = lines.by_ref().find_map(|(_, line)| header(line));
-    let (separator, keys) =
-        header.ok_or_else(|| Failure::new("the file has no header with `node` and a label", FORMS))?;
+    let Some(Header { separator, keys }) = lines.by_ref().find_map(|(_, line)| header(line)) else {
+        return Err(Failure::new("the file has no header with `node` and a label", FORMS));
+    };
+
     let mut seen = BTreeSet::new();
     if let Some(twice) = keys.iter().find(|key| !key.is_empty() && !seen.insert(*key)) {
         return Err(Failure::new(format!("the file has the column `{twice}` twice"), "rename or delete one of them"));
@@ -80,11 +94,9 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cell
             continue;
         }
 
-        let has_column = |at: usize| keys.get(at).is_some_and(|key| !key.is_empty());
-        let fits = cells.iter().enumerate().all(|(at, cell)| cell.is_empty() || has_column(at));
-        // A short line may be the end of a file that is still being written.
-        if fits && (cells.len()..keys.len()).all(|at| !has_column(at)) {
-            rows.push((number, keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty()).collect()));
+        if fits_header(&cells, &keys) {
+            let named_cells = keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty());
+            rows.push(Row { line: number, cells: named_cells.collect() });
         } else {
             let text = "the row has other cells than the header; put text with a separator in quotes";
             skipped.add("cell_count", text, number);
@@ -93,14 +105,28 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<(usize, Cell
     Ok(rows)
 }
 
+/// A table that was copied from a ticket or a chat keeps the fence of its block.
+fn is_content(line: &str) -> bool {
+    !line.trim().is_empty() && !line.trim_start().starts_with("```")
+}
+
+/// Whether a row has a cell for each named column, and no value in any other column.
+fn fits_header(cells: &[String], keys: &[String]) -> bool {
+    let has_extra_value =
+        cells.iter().enumerate().any(|(at, cell)| !cell.is_empty() && keys.get(at).is_none_or(String::is_empty));
+    // A short line may be the end of a file that is still being written.
+    let is_short = keys.iter().skip(cells.len()).any(|key| !key.is_empty());
+    !has_extra_value && !is_short
+}
+
 /// A failed formula, such as `#N/A`, begins like a comment.
 fn is_comment(line: &str) -> bool {
     let rest = line.trim_start().trim_start_matches('"').strip_prefix('#');
     rest.is_some_and(|rest| !["N/A", "REF!", "VALUE!", "NAME?"].iter().any(|error| rest.starts_with(error)))
 }
 
-/// The separator and the keys of the columns, if the line names `node` and a further column.
-fn header(line: &str) -> Option<(char, Vec<String>)> {
+/// Reads a line as the header, if it names `node` and a further column.
+fn header(line: &str) -> Option<Header> {
     if is_comment(line) {
         return None;
     }
@@ -108,37 +134,43 @@ fn header(line: &str) -> Option<(char, Vec<String>)> {
     SEPARATORS.into_iter().chain(['|']).find_map(|separator| {
         let keys: Vec<String> = split(line, separator).ok()?.iter().map(|name| key(name)).collect();
         let has_label = keys.iter().any(|key| !key.is_empty() && key != NODE);
-        (has_label && keys.iter().any(|key| key == NODE)).then_some((separator, keys))
+        let has_node = keys.iter().any(|key| key == NODE);
+        (has_label && has_node).then_some(Header { separator, keys })
     })
 }
 
 /// Reads a list of objects, or one object per line.
-fn json_rows(text: &str) -> Result<Vec<(usize, Cells)>, Failure> {
-    type Object<'a> = BTreeMap<String, &'a RawValue>;
-    let objects: Result<Vec<Object<'_>>, _> = match text.trim_start().starts_with('[') {
-        true => serde_json::from_str(text),
-        false => serde_json::Deserializer::from_str(text).into_iter().collect(),
+fn json_rows(text: &str) -> Result<Vec<Row>, Failure> {
+    let parsed: Result<Vec<JsonObject<'_>>, serde_json::Error> = if text.trim_start().starts_with('[') {
+        serde_json::from_str(text)
+    } else {
+        serde_json::Deserializer::from_str(text).into_iter().collect()
     };
-
-    let invalid = |error: serde_json::Error| {
+    let objects = parsed.map_err(|error| {
         Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
-    };
-    let row = |(number, object): (usize, Object<'_>)| {
-        let cells: Option<Cells> = object.iter().map(|(name, value)| Some((key(name), json_cell(value)?))).collect();
-        let cells = cells.filter(|cells| cells.contains_key(NODE));
-        let message = || format!("object {number} needs a field `node`, and only texts and numbers");
-        Ok((number, cells.ok_or_else(|| Failure::new(message(), FORMS))?))
-    };
+    })?;
 
-    (1..).zip(objects.map_err(invalid)?).map(row).collect()
+    (1..).zip(&objects).map(|(number, object)| json_row(number, object)).collect()
 }
 
-fn check_column(key: &str, rows: &[(usize, Cells)]) -> Result<(), Failure> {
+fn json_row(number: usize, object: &JsonObject<'_>) -> Result<Row, Failure> {
+    let cells: Option<BTreeMap<String, String>> =
+        object.iter().map(|(name, value)| Some((key(name), json_cell(value)?))).collect();
+
+    match cells {
+        Some(cells) if cells.contains_key(NODE) => Ok(Row { line: number, cells }),
+        Some(_) | None => {
+            Err(Failure::new(format!("object {number} needs a field `node`, and only texts and numbers"), FORMS))
+        }
+    }
+}
+
+fn check_column(key: &str, rows: &[Row]) -> Result<(), Failure> {
     let column = format!("the column `{}`", plain::shortened(key, 40));
     check_key(key).map_err(|error| Failure::new(format!("{column}: {error}"), "rename it"))?;
 
-    match rows.iter().find(|(_, cells)| cells.get(key).is_some_and(|cell| has_mail_address(cell))) {
-        Some((line, _)) => Err(Failure::new(
+    match rows.iter().find(|row| row.cells.get(key).is_some_and(|cell| has_mail_address(cell))) {
+        Some(Row { line, .. }) => Err(Failure::new(
             format!("{column} has an e-mail address in line {line}, and labels are public"),
             "delete the column",
         )),

@@ -11,7 +11,7 @@ use std::ops::{Range, RangeInclusive};
 
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
-use kernel::{Feature, MemberNumber, RoundId, RoundRecord, RowWrite};
+use kernel::{Feature, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
@@ -103,18 +103,37 @@ fn member_at_level_six(record: &RoundRecord, code: u8) -> Condition {
     }
 }
 
-/// The members of a round that were not simply out: each with its condition, and whether it was in the queue.
-fn conditions(record: &RoundRecord) -> Vec<(MemberNumber, Condition, bool)> {
+/// A member in one round.
+struct MemberCondition {
+    number: MemberNumber,
+    condition: Condition,
+    is_queued: bool,
+}
+
+/// The members of a round that were not simply out.
+fn conditions(record: &RoundRecord) -> Vec<MemberCondition> {
+    let mut members = Vec::with_capacity(record.members.len());
     let Some(recorded) = &record.facts else {
-        let queue = record.members.iter().zip(&record.presence);
-        return queue.map(|(number, code)| (*number, member_at_level_six(record, *code), true)).collect();
+        for (number, code) in record.members.iter().zip(&record.presence) {
+            let condition = member_at_level_six(record, *code);
+            members.push(MemberCondition { number: *number, condition, is_queued: true });
+        }
+        return members;
     };
 
-    let is_other = |number: &MemberNumber| recorded.others.binary_search_by_key(number, |(other, _)| *other).is_ok();
-    let served = record.members.iter().filter(|number| !is_other(number)).map(|number| (*number, Condition::Up, true));
-    let others = recorded.others.iter();
-    let others = others.map(|(number, facts)| (*number, facts.condition, record.members.binary_search(number).is_ok()));
-    served.chain(others).collect()
+    // A member of the queue without recorded facts has served.
+    for number in &record.members {
+        let has_facts = recorded.others.binary_search_by_key(number, |(other, _)| *other).is_ok();
+        if !has_facts {
+            members.push(MemberCondition { number: *number, condition: Condition::Up, is_queued: true });
+        }
+    }
+
+    for (number, facts) in &recorded.others {
+        let is_queued = record.members.binary_search(number).is_ok();
+        members.push(MemberCondition { number: *number, condition: facts.condition, is_queued });
+    }
+    members
 }
 
 /// The rounds of a block of members, by position in the block. All columns have the same length. A column is `None`
@@ -175,22 +194,27 @@ impl Block {
 
     /// The sums of a member that was expected in the queue in a range of rounds.
     fn sums(&self, member: MemberNumber, day: &PresenceDay, expected: &RangeInclusive<RoundId>) -> ConditionCounts {
-        let of = |column: &[u32]| u64::from(column.get((member.0 % BLOCK_MEMBERS) as usize).copied().unwrap_or(0));
-        let of_optional = |column: &Option<Vec<u32>>| column.as_deref().map_or(0, of);
         // The round of the first entry precedes the expected rounds, and would otherwise hide a round that it was out.
         let first_entry = RoundId(expected.start().0.saturating_sub(1));
-        let returns = of_optional(&self.entering).saturating_sub(day.rounds_in(&(first_entry..=first_entry)));
+        let entries = rounds_of(member, self.entering.as_deref().unwrap_or_default());
+        let returns = entries.saturating_sub(day.rounds_in(&(first_entry..=first_entry)));
 
         let stored = ConditionCounts {
-            up: of(&self.up),
-            down: of(&self.down),
-            unobserved: of(&self.unobserved) + returns,
+            up: rounds_of(member, &self.up),
+            down: rounds_of(member, &self.down),
+            unobserved: rounds_of(member, &self.unobserved) + returns,
             out: 0,
-            doubtful: of_optional(&self.doubtful),
-            maintenance: of_optional(&self.maintenance),
+            doubtful: rounds_of(member, self.doubtful.as_deref().unwrap_or_default()),
+            maintenance: rounds_of(member, self.maintenance.as_deref().unwrap_or_default()),
         };
         ConditionCounts { out: day.rounds_in(expected).saturating_sub(stored.total()), ..stored }
     }
+}
+
+/// A member's entry in a column of its block; 0 if the column is too short.
+fn rounds_of(member: MemberNumber, column: &[u32]) -> u64 {
+    let at = (member.0 % BLOCK_MEMBERS) as usize;
+    u64::from(column.get(at).copied().unwrap_or(0))
 }
 
 fn block_key(day: u64, member: MemberNumber) -> u64 {
@@ -213,7 +237,6 @@ pub(crate) fn add_rounds(
 /// The rounds that were settled at feature level 6 or above. Supers end their commits at different commands, so the
 /// level at the end of a commit must not decide.
 fn counted_rounds(writes: &[RowWrite]) -> Vec<&RoundRecord> {
-    let level_of = |write: &RowWrite| if let RowWrite::Meta(meta) = write { Some(meta.level) } else { None };
     // A settlement does not change the level, so a round before the first `Meta` row has the level of that row.
     let mut level = writes.iter().find_map(level_of).unwrap_or_default();
     let mut records = Vec::new();
@@ -226,6 +249,10 @@ fn counted_rounds(writes: &[RowWrite]) -> Vec<&RoundRecord> {
         }
     }
     records
+}
+
+fn level_of(write: &RowWrite) -> Option<FeatureLevel> {
+    if let RowWrite::Meta(meta) = write { Some(meta.level) } else { None }
 }
 
 fn add_to_day(
@@ -243,14 +270,14 @@ fn add_to_day(
     let has_earlier_days = days.first()?.is_some_and(|(first, _)| first.value() < day);
     for record in records {
         network.add(record, has_earlier_days);
-        for rows in conditions(record).chunk_by(|(a, ..), (b, ..)| a.0 / BLOCK_MEMBERS == b.0 / BLOCK_MEMBERS) {
-            let Some(key) = rows.first().map(|(number, ..)| block_key(day, *number)) else { continue };
+        for rows in conditions(record).chunk_by(|a, b| a.number.0 / BLOCK_MEMBERS == b.number.0 / BLOCK_MEMBERS) {
+            let Some(key) = rows.first().map(|row| block_key(day, row.number)) else { continue };
             let block = match blocks.entry(key) {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(Block::read(&members, key)?),
             };
-            for (number, condition, is_queued) in rows {
-                block.add(*number, *condition, *is_queued);
+            for row in rows {
+                block.add(row.number, row.condition, row.is_queued);
             }
         }
     }

@@ -63,10 +63,8 @@ pub(crate) fn head(record: &RoundRecord) -> RoundRecord {
 }
 
 pub(crate) fn columns(record: &RoundRecord) -> Columns {
-    let mut before = 0;
-    let mut step = |number: &MemberNumber| number.0.wrapping_sub(std::mem::replace(&mut before, number.0));
     Columns {
-        steps: record.members.iter().map(&mut step).collect(),
+        steps: steps_of(&record.members),
         presence: record.presence.clone(),
         points: record.points.clone(),
         reasons: record.reasons.clone(),
@@ -76,13 +74,27 @@ pub(crate) fn columns(record: &RoundRecord) -> Columns {
     }
 }
 
+/// The difference between each member's number and the one before it.
+fn steps_of(members: &[MemberNumber]) -> Vec<u32> {
+    let mut steps = Vec::with_capacity(members.len());
+    let mut before = 0;
+    for number in members {
+        steps.push(number.0.wrapping_sub(before));
+        before = number.0;
+    }
+    steps
+}
+
+/// The inverse of [`steps_of`].
 fn members_of(steps: impl IntoIterator<Item = u32>) -> Vec<MemberNumber> {
+    let steps = steps.into_iter();
+    let mut members = Vec::with_capacity(steps.size_hint().0);
     let mut number = 0_u32;
-    let member = |step: u32| {
+    for step in steps {
         number = number.wrapping_add(step);
-        MemberNumber(number)
-    };
-    steps.into_iter().map(member).collect()
+        members.push(MemberNumber(number));
+    }
+    members
 }
 
 fn restore_columns(record: &mut RoundRecord, columns: Columns) {

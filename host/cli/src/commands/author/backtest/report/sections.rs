@@ -10,6 +10,11 @@ use super::{Entry, Report, Source};
 const RETURNS: [&str; 4] = ["back soon", "back later", "never back", "unknown"];
 /// After this many suspect rounds in a row, a cluster with default settings asks its operator.
 const LASTING_LOSS_ROUNDS: u32 = 3;
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// Selects the value of a sample that a plot shows; `None` leaves a gap.
+type SampleValue = fn(&Sample) -> Option<i64>;
 
 /// A duration without parts that are zero.
 fn time(ms: u64) -> String {
@@ -44,6 +49,16 @@ fn run_label(entry: &Entry, has_guard: bool) -> String {
     if has_guard { entry.label.clone() } else { format!("{} without guard", entry.label) }
 }
 
+/// A number with its rounded share of the total, which must not be 0.
+fn with_percent(part: u64, total: u64) -> String {
+    let percent = (part * 100 + total / 2) / total;
+    format!("{part} ({percent}%)")
+}
+
+fn excluded_while_up(sample: &Sample) -> Option<i64> {
+    if sample.up.is_some() && !sample.suspect { Some(sample.excluded_up.into()) } else { None }
+}
+
 impl Report {
     /// Each policy with the guard, and without it if a round was suspect.
     fn runs(&self) -> impl Iterator<Item = (&Entry, bool)> {
@@ -51,9 +66,14 @@ impl Report {
         runs.filter(|(entry, has_guard)| *has_guard || entry.unguarded.is_some())
     }
 
+    fn any_run(&self, test: fn(&Score) -> bool) -> bool {
+        self.runs().any(|(entry, has_guard)| test(entry.score(has_guard)))
+    }
+
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
         let (first, last) = self.rounds();
-        let (suspect, nodes) = self.longest().map_or((0, 0), |score| (score.suspect_rounds, score.members().count()));
+        let suspect = self.longest().map_or(0, |score| score.suspect_rounds);
+        let nodes = self.longest().map_or(0, |score| score.members().count());
 
         let (mut facts, active) = match &self.source {
             Source::History { cluster, .. } => {
@@ -94,46 +114,16 @@ impl Report {
     pub(super) fn notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
         for (entry, has_guard) in self.runs() {
-            let label = run_label(entry, has_guard);
-            let score = entry.score(has_guard);
-            let is_new = has_guard || score.last_fault != entry.guarded.last_fault;
-            if is_new && let Some((round, slot, fault)) = &score.last_fault {
-                notes.push(format!(
-                    "with {label}, a policy failed in {}, last the {slot} policy in round {}: {fault}",
-                    rounds(score.faults),
-                    self.round(*round)
-                ));
-            }
-            if is_new && let Some(round) = score.rollback_round {
-                notes.push(format!(
-                    "the cluster would have rolled {label} back; its figures end with round {}",
-                    self.round(round)
-                ));
-            }
-
-            let MemberScore { unseen_ms, unseen_suspended_ms, .. } = score.total();
-            if has_guard && unseen_ms > 0 {
-                notes.push(format!(
-                    "{label}: points and exclusions for {} are unknown, because nodes are not pinged in a real ban",
-                    time(unseen_ms)
-                ));
-            }
-            if has_guard && unseen_suspended_ms > 0 {
-                notes.push(format!(
-                    "{label}: {} in suspensions do not count as excluded, because nobody observed the nodes",
-                    time(unseen_suspended_ms)
-                ));
-            }
+            notes.extend(self.run_notes(entry, has_guard));
         }
 
-        let any = |test: fn(&Score) -> bool| self.runs().any(|(entry, has_guard)| test(entry.score(has_guard)));
-        if !self.accepts && any(|score| score.held_rounds > 0) {
+        if !self.accepts && self.any_run(|score| score.held_rounds > 0) {
             notes.push("in held rounds, the guardrails stopped further exclusions; --accept simulates an operator who allows them".into());
         }
 
         if let Source::Trace { file, .. } = &self.source {
             notes.splice(..0, file.summary.notes.iter().cloned());
-            if !self.accepts && any(|score| score.longest_suspect_run > LASTING_LOSS_ROUNDS) {
+            if !self.accepts && self.any_run(|score| score.longest_suspect_run > LASTING_LOSS_ROUNDS) {
                 notes.push("nobody was judged during a lasting loss of many nodes; --accept simulates an operator who confirms it".into());
             }
 
@@ -145,6 +135,44 @@ impl Report {
                     all - joined
                 ));
             }
+        }
+
+        notes
+    }
+
+    /// The notes about one run: failures of its policies, and figures that are unknown.
+    fn run_notes(&self, entry: &Entry, has_guard: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        let label = run_label(entry, has_guard);
+        let score = entry.score(has_guard);
+
+        let is_new = has_guard || score.last_fault != entry.guarded.last_fault;
+        if is_new && let Some((round, slot, fault)) = &score.last_fault {
+            notes.push(format!(
+                "with {label}, a policy failed in {}, last the {slot} policy in round {}: {fault}",
+                rounds(score.faults),
+                self.round(*round)
+            ));
+        }
+        if is_new && let Some(round) = score.rollback_round {
+            notes.push(format!(
+                "the cluster would have rolled {label} back; its figures end with round {}",
+                self.round(round)
+            ));
+        }
+
+        let MemberScore { unseen_ms, unseen_suspended_ms, .. } = score.total();
+        if has_guard && unseen_ms > 0 {
+            notes.push(format!(
+                "{label}: points and exclusions for {} are unknown, because nodes are not pinged in a real ban",
+                time(unseen_ms)
+            ));
+        }
+        if has_guard && unseen_suspended_ms > 0 {
+            notes.push(format!(
+                "{label}: {} in suspensions do not count as excluded, because nobody observed the nodes",
+                time(unseen_suspended_ms)
+            ));
         }
 
         notes
@@ -165,9 +193,17 @@ impl Report {
         let rows = self.runs().map(|(entry, has_guard)| {
             let score = entry.score(has_guard);
             let total = score.total();
-            let counts = [total.warnings, total.suspensions.total, total.bans.total, score.excluded_members()];
-            let rest = [excluded(&total), time(total.excluded_up_ms), score.held_rounds.to_string()];
-            row(entry, has_guard, [points(&total)].into_iter().chain(counts.map(|count| count.to_string())).chain(rest))
+            let cells = [
+                points(&total),
+                total.warnings.to_string(),
+                total.suspensions.total.to_string(),
+                total.bans.total.to_string(),
+                score.excluded_members().to_string(),
+                excluded(&total),
+                time(total.excluded_up_ms),
+                score.held_rounds.to_string(),
+            ];
+            row(entry, has_guard, cells)
         });
 
         Section {
@@ -199,8 +235,9 @@ impl Report {
             let exclusions = select(&entry.score(has_guard).total());
             let parts = [exclusions.back_soon, exclusions.back_later, exclusions.never_back, exclusions.unknown()];
             if exclusions.total > 0 {
-                let share = |part: u64| format!("{part} ({}%)", (part * 100 + exclusions.total / 2) / exclusions.total);
-                rows.push(row(entry, has_guard, [exclusions.total.to_string()].into_iter().chain(parts.map(share))));
+                let mut cells = vec![exclusions.total.to_string()];
+                cells.extend(parts.map(|part| with_percent(part, exclusions.total)));
+                rows.push(row(entry, has_guard, cells));
                 bars.push((run_label(entry, has_guard), parts));
             }
         }
@@ -233,21 +270,6 @@ impl Report {
 
     fn changed_nodes(&self, entry: &Entry, limit: usize) -> Option<Section> {
         let members = self.comparison(entry, true)?.members;
-        let cells = |member: &ChangedMember<'_>| {
-            let node = match self.source {
-                Source::History { .. } => format!("{:.8} {}", self.node(&member.node), member.name()),
-                Source::Trace { .. } => self.node(&member.node),
-            };
-            let worst = self.worst_standing(member);
-            vec![
-                node,
-                member.change.name().replace('_', " "),
-                format!("{} -> {}", points(&member.baseline), points(&member.candidate)),
-                format!("{} -> {}", excluded(&member.baseline), excluded(&member.candidate)),
-                worst.map_or_else(|| NONE.into(), |worst| worst.text(["by the baseline", "by the candidate"])),
-            ]
-        };
-
         let more = if members.len() > limit {
             format!(" The first {limit} of {}; --limit shows more.", members.len())
         } else {
@@ -258,61 +280,97 @@ impl Report {
             title: format!("Changed nodes under {}", entry.label),
             explanation: format!("Baseline -> candidate, with the guard.{more}"),
             headings: vec!["node", "change", "points", "excluded", "worst difference"],
-            rows: members.iter().take(limit).map(cells).collect(),
+            rows: members.iter().take(limit).map(|member| self.changed_node_cells(member)).collect(),
             plots: Vec::new(),
             is_list: true,
         })
     }
 
-    /// The plots over time. Those with and without the guard are side by side, on the same scale.
+    fn changed_node_cells(&self, member: &ChangedMember<'_>) -> Vec<String> {
+        let node = match self.source {
+            Source::History { .. } => format!("{:.8} {}", self.node(&member.node), member.name()),
+            Source::Trace { .. } => self.node(&member.node),
+        };
+        let worst = self.worst_standing(member);
+
+        vec![
+            node,
+            member.change.name().replace('_', " "),
+            format!("{} -> {}", points(&member.baseline), points(&member.candidate)),
+            format!("{} -> {}", excluded(&member.baseline), excluded(&member.candidate)),
+            worst.map_or_else(|| NONE.into(), |worst| worst.text(["by the baseline", "by the candidate"])),
+        ]
+    }
+
+    /// The plots over time.
     fn plots(&self) -> Vec<Plot> {
-        let samples = self.longest().map_or(&[][..], |score| &score.samples);
-        let tick = |sample: &Sample| match self.times() {
-            Some((first, last)) if last - first >= 5 * 86_400_000 => format!("{:.10}", format_utc(sample.now_ms)),
-            Some((first, last)) if last - first >= 3_600_000 => {
-                format_utc(sample.now_ms).chars().take(16).skip(5).collect()
-            }
-            Some(_) | None => format!("round {}", self.round(sample.round)),
-        };
+        let mut plots = vec![self.up_plot(), self.points_plot()];
+        plots.extend(self.plots_with_and_without_guard("Nodes excluded", |sample| Some(sample.excluded.into())));
+        plots.extend(self.plots_with_and_without_guard("Nodes excluded while up", excluded_while_up));
+        plots
+    }
 
-        let plot = |title: String, lines: Vec<Line>, scale: &[Line]| {
-            let values = || scale.iter().flat_map(|line| line.values.iter().flatten().copied());
-            let range = (values().min().unwrap_or_default(), values().max().unwrap_or_default());
-            let columns = samples.iter().map(|sample| (tick(sample), sample.suspect)).collect();
-            Plot::Lines(LinePlot { title, lines, range, columns })
-        };
+    fn up_plot(&self) -> Plot {
+        let values = self.longest_samples().iter().map(|sample| sample.up.map(i64::from)).collect();
+        let lines = vec![Line { label: "up; gaps are unknown".into(), values }];
+        self.line_plot("Nodes that were up".into(), lines.clone(), &lines)
+    }
 
-        let lines = |has_guard: bool, value: fn(&Sample) -> Option<i64>| -> Vec<Line> {
-            let values = |entry: &Entry| entry.score(has_guard).samples.iter().map(value).collect();
-            self.entries.iter().map(|entry| Line { label: entry.label.clone(), values: values(entry) }).collect()
-        };
+    fn points_plot(&self) -> Plot {
+        let mut lines = self.policy_lines(true, |sample| Some(sample.points.0));
 
-        let up = vec![Line {
-            label: "up; gaps are unknown".into(),
-            values: samples.iter().map(|sample| sample.up.map(i64::from)).collect(),
-        }];
-
-        let mut points = lines(true, |sample| Some(sample.points.0));
-        let baseline = points.first().map(|line| line.values.clone()).unwrap_or_default();
-        for line in &mut points {
+        let baseline = lines.first().map(|line| line.values.clone()).unwrap_or_default();
+        for line in &mut lines {
             line.values = line.values.iter().zip(&baseline).map(|(own, base)| Some((*own)? - (*base)?)).collect();
         }
 
-        let mut plots = vec![
-            plot("Nodes that were up".into(), up.clone(), &up),
-            plot("Points paid so far, minus those of the baseline".into(), points.clone(), &points),
-        ];
+        self.line_plot("Points paid so far, minus those of the baseline".into(), lines.clone(), &lines)
+    }
 
-        let mut add_pair = |title: &str, value: fn(&Sample) -> Option<i64>| {
-            let scale = [lines(true, value), lines(false, value)].concat();
-            plots.push(plot(format!("{title}, with the guard"), lines(true, value), &scale));
-            plots.push(plot(format!("{title}, without the guard"), lines(false, value), &scale));
-        };
-        add_pair("Nodes excluded", |sample| Some(sample.excluded.into()));
-        add_pair("Nodes excluded while up", |sample| {
-            if sample.up.is_some() && !sample.suspect { Some(sample.excluded_up.into()) } else { None }
-        });
+    /// The two plots are side by side, on the same scale.
+    fn plots_with_and_without_guard(&self, title: &str, value: SampleValue) -> [Plot; 2] {
+        let guarded = self.policy_lines(true, value);
+        let unguarded = self.policy_lines(false, value);
+        let scale = [guarded.as_slice(), unguarded.as_slice()].concat();
 
-        plots
+        [
+            self.line_plot(format!("{title}, with the guard"), guarded, &scale),
+            self.line_plot(format!("{title}, without the guard"), unguarded, &scale),
+        ]
+    }
+
+    /// One line for each policy.
+    fn policy_lines(&self, has_guard: bool, value: SampleValue) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for entry in &self.entries {
+            let values = entry.score(has_guard).samples.iter().map(value).collect();
+            lines.push(Line { label: entry.label.clone(), values });
+        }
+        lines
+    }
+
+    /// Plots `lines` in a range that includes all values of `scale`.
+    fn line_plot(&self, title: String, lines: Vec<Line>, scale: &[Line]) -> Plot {
+        let values: Vec<i64> = scale.iter().flat_map(|line| line.values.iter().flatten().copied()).collect();
+        let lowest = values.iter().copied().min().unwrap_or_default();
+        let highest = values.iter().copied().max().unwrap_or_default();
+
+        let columns = self.longest_samples().iter().map(|sample| (self.axis_label(sample), sample.suspect)).collect();
+        Plot::Lines(LinePlot { title, lines, range: (lowest, highest), columns })
+    }
+
+    fn longest_samples(&self) -> &[Sample] {
+        self.longest().map_or(&[][..], |score| &score.samples)
+    }
+
+    /// A sample's date, its day and time, or its round, depending on the length of the period.
+    fn axis_label(&self, sample: &Sample) -> String {
+        match self.times() {
+            Some((first, last)) if last - first >= 5 * DAY_MS => format!("{:.10}", format_utc(sample.now_ms)),
+            Some((first, last)) if last - first >= HOUR_MS => {
+                format_utc(sample.now_ms).chars().take(16).skip(5).collect()
+            }
+            Some(_) | None => format!("round {}", self.round(sample.round)),
+        }
     }
 }
