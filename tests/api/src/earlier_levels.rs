@@ -61,7 +61,7 @@ async fn below_level_3_a_forecast_says_nothing() {
 #[tokio::test]
 async fn a_policy_keeps_the_behaviour_of_wasi_that_it_was_staged_with() {
     // This ban policy reads the monotonic clock if there is exactly one member.
-    let recorded = include_str!("../../../host/policies/sandbox/tests/fixtures/0.10.0/wasi-fault.json");
+    let recorded = include_str!("../../../host/wasm/sandbox/tests/fixtures/0.10.0/wasi-fault.json");
     let recorded: Value = serde_json::from_str(recorded).unwrap();
     let component = STANDARD.decode(recorded["calls"][0]["component"].as_str().unwrap()).unwrap();
 

@@ -8,7 +8,7 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../../../host/policies/sandbox/tests/compile/bombs.rs"]
+#[path = "../../../host/wasm/sandbox/tests/compile/bombs.rs"]
 #[allow(dead_code, reason = "these tests do not use all of its functions")]
 mod bombs;
 #[path = "../../api/src/event_source.rs"]

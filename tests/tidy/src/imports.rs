@@ -56,7 +56,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("host/wire", &["kernel"]),
     ("host/storage/store", &["kernel"]),
     (
-        "host/policies/sandbox",
+        "host/wasm/sandbox",
         &[
             "kernel",
             "pingward-sdk",
@@ -82,7 +82,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "host/policies/authoring",
+        "host/wasm/authoring",
         &[
             "kernel",
             "policy",
@@ -95,7 +95,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "ripe-atlas",
         ],
     ),
-    ("host/policies/probe", &["kernel", "wire"]),
+    ("host/runtime/probe", &["kernel", "wire"]),
     ("host/runtime/profile", &[]),
     ("host/storage/raft", &["kernel", "wire", "store"]),
     ("host/config", &["kernel"]),
@@ -144,7 +144,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         &["kernel", "wire", "store", "config", "api", "local", "net", "rest", "notify", "server", "records"],
     ),
     ("host/roles/bootstrap", &["wire", "config", "api", "local", "net", "rest", "server"]),
-    ("host/policies/setup", &["kernel", "policy", "config", "net"]),
+    ("host/wasm/compiler", &["kernel", "policy", "config", "net"]),
     (
         "host/roles/validator",
         &[

@@ -52,7 +52,7 @@ fn the_wasm_engine_has_all_security_fixes() {
         parts[0] == 48 && (parts[1], parts[2]) >= (0, 11),
         "wasmtime {version} is older than 48.0.11, or not version 48"
     );
-    let engine = std::fs::read_to_string(root().join("host/policies/sandbox/src/engine.rs")).unwrap();
+    let engine = std::fs::read_to_string(root().join("host/wasm/sandbox/src/engine.rs")).unwrap();
     assert!(engine.contains(&format!("\"wasmtime {version}\"")), "`engine_name` does not contain wasmtime {version}");
 }
 

@@ -38,14 +38,14 @@ const WITHOUT_ROUTE: &[&str] = &[
 fn lines_of_errors() -> Vec<(String, String)> {
     let host = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../host");
     let mut lines = Vec::new();
-    for folder in ["api", "kernel", "policies/sandbox", "roles", "runtime"] {
+    for folder in ["api", "kernel", "wasm/sandbox", "roles", "runtime"] {
         for path in test_support::files(&host.join(folder), ".rs") {
             let name = path.strip_prefix(&host).unwrap().display().to_string();
             let source = std::fs::read_to_string(&path).unwrap();
             let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
 
             // These two crates do not know the type, but their refusals become problems.
-            let has_errors = ["kernel", "policies/sandbox"].contains(&folder)
+            let has_errors = ["kernel", "wasm/sandbox"].contains(&folder)
                 || name.starts_with("api/src/problem/") && !name.ends_with("routes.rs")
                 || product.split(|c: char| !c.is_alphanumeric()).any(|word| word == "Problem");
             if has_errors && !name.contains("tests") {
