@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::{NodeId, ParseIdError, Signature};
 use serde::{Deserialize, Serialize};
 

@@ -6,7 +6,7 @@ use config::PolicySource;
 use jiff::Timestamp;
 use kernel::RoundId;
 pub use kernel::base::format::format_utc;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 /// A text as one argument of a command that people paste into a shell.
 pub fn shell_word(text: &str) -> String {

@@ -9,7 +9,7 @@ use kernel::Settings;
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::Service;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use crate::keys::{self, Key};
 use crate::read::Values;

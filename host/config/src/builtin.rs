@@ -4,7 +4,7 @@
 use std::sync::OnceLock;
 
 use kernel::Digest;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 /// A policy that is part of the binary.
 #[derive(Clone, Copy, Debug)]

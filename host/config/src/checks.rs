@@ -41,7 +41,7 @@ mod tests {
     use kernel::checks::CheckMode;
     use kernel::checks::filter::Filter;
     use kernel::checks::service::Service;
-    use kernel::policies::decide::Slot;
+    use kernel::policies::interface::Slot;
 
     use super::*;
     use crate::{Config, ConfigError, parse};

@@ -21,7 +21,7 @@ use kernel::Settings;
 use kernel::base::limits::{PONG_ADDRESS_CHARS, REASON_BYTES, SUPER_FOLLOWERS};
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::service::{NAME_BYTES, Service};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use toml::de::DeValue;
 
 use crate::notify::Audience;

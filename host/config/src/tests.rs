@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{NodeId, Settings};
 
 use super::*;

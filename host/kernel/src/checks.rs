@@ -18,7 +18,7 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use crate::policies::PolicyRow;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Feature, State};
 
 pub(crate) mod addresses;

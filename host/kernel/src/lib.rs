@@ -9,7 +9,7 @@
 //! 1. [`base`] has the basic types.
 //! 2. [`machine`] has the commands of the replicated log, the state, and `State::apply`.
 //! 3. `apply` calls the rules of each subject: [`members`], [`supers`], [`settlement`], [`points`], [`policies`],
-//!    [`operator`], [`checks`], [`signed`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
+//!    [`operator`], [`checks`], [`signed_requests`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
 //! 4. [`round`] is what happens before a settlement, in memory only.
 //! 5. [`replay`] applies commands to a second state, for audits, shadows and backtests. [`history_reach`] says whether a
 //!    super stores enough history for that.
@@ -37,7 +37,7 @@ pub mod records;
 pub mod replay;
 pub mod round;
 pub mod settlement;
-pub mod signed;
+pub mod signed_requests;
 pub mod supers;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -55,4 +55,4 @@ pub use machine::settings::*;
 pub use machine::state::*;
 
 #[cfg(test)]
-mod scripts;
+mod transcripts;

@@ -23,8 +23,8 @@
 //! The traps need not be consecutive: each one counts for [`FAULT_WINDOW_ROUNDS`] rounds. Timeouts are counted
 //! separately and only in a row, because the leader may be slow rather than the policy.
 //!
-//! A policy can store a few bytes for each member between rounds: its [`Memory`]. The [`handover`] decides which memory a
-//! new policy gets.
+//! A policy can store a few bytes for each member between rounds: its [`Memory`]. The [`memory::handover`] decides
+//! which memory a new policy gets.
 //!
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
@@ -38,7 +38,7 @@ use minicbor::{Decode, Encode};
 use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
 use crate::legacy::one_saved_memory::OnlySavedRow;
 use crate::policies::change::PolicyChangeKind;
-use crate::policies::decide::{Description, Fault, FaultKind, Slot};
+use crate::policies::interface::{Description, Fault, FaultKind, Slot};
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, LogIndex, NodeId,
     PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Seat, State,
@@ -48,25 +48,20 @@ pub mod approval;
 pub mod calls;
 pub mod change;
 pub mod columns;
-pub mod decide;
 mod failure;
-pub mod handover;
-pub mod layout;
-pub mod memories;
-mod memory;
-mod move_memory;
+pub mod interface;
+pub mod memory;
 mod rollback;
-pub mod schema;
 pub mod stage;
 mod switch;
 pub mod upload;
 
 pub use failure::PolicyFailure;
-pub use handover::{IncomingMemory, Switch};
-pub use memories::MemoryPlace;
+pub use memory::handover::{IncomingMemory, Switch};
+pub use memory::memories::MemoryPlace;
+pub(crate) use memory::move_memory::STRIKES_BYTES;
 pub use memory::{Memory, encode_delta, inflate_delta};
 pub(crate) use memory::{deflate_delta, xor};
-pub(crate) use move_memory::STRIKES_BYTES;
 pub use rollback::LastRollback;
 
 /// Marks an activation without a notice period in the change log and in events.
@@ -194,10 +189,10 @@ pub struct SlotRow {
     pub only_saved: Option<OnlySavedRow>,
     /// Describes [`SlotState::memory`]. `None` until a policy becomes active at feature level 13.
     #[n(19)]
-    pub present: Option<memories::PresentRow>,
+    pub present: Option<memory::memories::PresentRow>,
     /// Describes [`SlotState::saved`]; the one that was saved last comes first. `None` if there are none.
     #[n(20)]
-    pub saved: Option<Vec<memories::SavedRow>>,
+    pub saved: Option<Vec<memory::memories::SavedRow>>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -296,7 +291,7 @@ impl State {
     }
 
     /// The schema of a stored policy's memory.
-    pub(crate) fn schema_of(&self, policy: Option<Digest>) -> Option<schema::MemorySchema> {
+    pub(crate) fn schema_of(&self, policy: Option<Digest>) -> Option<memory::schema::MemorySchema> {
         self.policies.get(&policy?).map(PolicyRow::schema)
     }
 

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::base::limits::CHUNK_BYTES;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Description, Policy, Slot};
+use crate::policies::interface::{Description, Policy, Slot};
 use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
 use crate::{
     Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,

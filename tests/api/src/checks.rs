@@ -9,7 +9,7 @@ use kernel::checks::exchange::Transport;
 use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::{Host, Service};
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Indexed, Presence, fact, guard};
 use kernel::{Command, FeatureLevel, Join, RoundId, Seat};

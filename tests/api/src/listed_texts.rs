@@ -6,7 +6,7 @@ use kernel::checks::report::{CheckColumns, CheckReport};
 use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
 use kernel::members::list::key_of;
 use kernel::members::list::rows::{InputRow, prepare};
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Presence, fact};
 use kernel::{NodeId, Operation, Seat};

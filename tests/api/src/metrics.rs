@@ -15,7 +15,7 @@ use follower::metrics::FollowerMetrics;
 use follower::role::FollowerView;
 use kernel::checks::report::CheckColumns;
 use kernel::checks::result::HostReason;
-use kernel::policies::decide::{FaultKind, LimitSettings, Slot};
+use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
 use kernel::records::validators::{Validator, Validators};
 use kernel::round::{Presence, cause};
 use kernel::{ClusterId, Genesis, MemberStatus, Points, RoundId, Standing};

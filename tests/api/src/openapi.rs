@@ -10,7 +10,7 @@ use follower::announced_policies::{PolicyChange, PolicyChangeKind};
 use kernel::checks::result::CheckOutcome;
 use kernel::members::owner::OwnerChange;
 use kernel::members::owner::maintenance::Window;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::shadow::RoundDifference;
 use kernel::round::Presence;
 use kernel::{Amount, Claimed, ClusterEvent, Digest, MemberStatus, Operation, Points, RoundId, Standing, Term};

@@ -8,8 +8,8 @@ use api::payload::{
 use api::view::to_json;
 use kernel::members::owner::OwnerAction;
 use kernel::policies::approval::{Approver, Approvers, Scope};
-use kernel::policies::decide::Slot;
-use kernel::signed::Proof;
+use kernel::policies::interface::Slot;
+use kernel::signed_requests::Proof;
 use kernel::{Amount, ClusterId, Command, Digest, Genesis};
 use test_support::openapi::{check_value, schema};
 

@@ -6,7 +6,7 @@ use axum::http::{Request, StatusCode};
 use follower::announced_policies::KnownPolicies;
 use follower::role::FollowerView;
 use kernel::members::HelloRejection;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::{Digest, LogIndex, MemberStatus, Points, RoundId, Standing};
 use routes::nodes::list::{NodesQuery, page};

@@ -14,7 +14,7 @@ use follower::FollowerPart;
 use follower::role::FollowerView;
 use http_body_util::BodyExt as _;
 use kernel::operator::names::OperatorRole;
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::round::{Presence, Report};
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{

@@ -3,7 +3,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::builtin;
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN};

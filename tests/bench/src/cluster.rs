@@ -4,11 +4,11 @@ use anyhow::{Result, anyhow, bail};
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::base::random::Random;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::interface::{LimitSettings, Slot};
 use kernel::round::{
     GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
     AuthMethod, Claim, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex,

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
 use parking_lot::Mutex;
 use pingward_sdk::{export, types};
 
@@ -11,7 +11,7 @@ use crate::figures::Samples;
 /// Copies the columns into SDK types. This time does not count as time of the native policy, because a native policy in
 /// the host would not need a copy.
 pub(crate) fn columns(members: &Members) -> types::Members {
-    let extra = |column: &kernel::policies::decide::Column| types::Column {
+    let extra = |column: &kernel::policies::interface::Column| types::Column {
         name: column.name.clone(),
         values: column.values.clone(),
     };

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::payout::rows_digest;
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::{AuthMethod, Command, Join, Operate, Operation};
 use serde_json::json;
 use store::{Disk, Store};

@@ -1,7 +1,7 @@
 //! The operator's decisions about policies and settings in [`Scenario::Shipped`](crate::Scenario::Shipped).
 
 use kernel::operator::maintenance::{WindowEnd, WindowRequest};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Operation, RoundId, testing};
 
 use crate::raft::Id;

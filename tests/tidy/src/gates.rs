@@ -20,7 +20,7 @@ fn a_gate_names_its_feature() {
     let mut findings = Vec::new();
     for path in files(&root().join("host"), ".rs") {
         let name = path.strip_prefix(root()).unwrap().to_str().unwrap();
-        if !name.contains("/src/") || ["/test", "/scripts", "/fixture.rs"].iter().any(|part| name.contains(part)) {
+        if !name.contains("/src/") || ["/test", "/transcripts", "/fixture.rs"].iter().any(|part| name.contains(part)) {
             continue;
         }
         let text = std::fs::read_to_string(&path).unwrap();

@@ -4,7 +4,7 @@ use kernel::State;
 use kernel::checks::exchange::Transport;
 use kernel::checks::service::{Host, Service};
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 /// The URL of a member's service; `None` without a service or a scheme, or if the URL would have an unchecked name.
 pub fn url_of(member: &Member, cluster: &State) -> Option<String> {

@@ -7,7 +7,7 @@ use kernel::members::admission::AdmissionError;
 use kernel::members::owner::key::KeyError;
 use kernel::operator::names::OperatorError;
 use kernel::policies::approval::{ApprovalError, Scope};
-use kernel::signed::{Proof, ProofError};
+use kernel::signed_requests::{Proof, ProofError};
 
 use super::{Code, Problem};
 use crate::payload::PayloadKind;

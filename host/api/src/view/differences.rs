@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kernel::base::format::abridged_list;
 use kernel::base::plain;
 use kernel::policies::PolicyRow;
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::{Digest, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

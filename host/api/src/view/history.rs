@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::{Presence, cause};
 use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::policies::decide::Tariff;
-use kernel::policies::decide::WasiAnswers;
+use kernel::policies::interface::Tariff;
+use kernel::policies::interface::WasiAnswers;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

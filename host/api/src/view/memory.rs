@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 
 use kernel::RoundId;
-use kernel::policies::handover::Handover;
-use kernel::policies::layout::Layout;
-use kernel::policies::memories::{Memories, PresentMemory, SavedMemory};
-use kernel::policies::schema::MemorySchema;
+use kernel::policies::memory::handover::Handover;
+use kernel::policies::memory::layout::Layout;
+use kernel::policies::memory::memories::{Memories, PresentMemory, SavedMemory};
+use kernel::policies::memory::schema::MemorySchema;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

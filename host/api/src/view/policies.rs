@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 
 use kernel::base::format::format_utc;
-use kernel::policies::decide::{Fault, FaultKind, Slot};
-use kernel::policies::handover::{Handover, Switch};
+use kernel::policies::interface::{Fault, FaultKind, Slot};
+use kernel::policies::memory::handover::{Handover, Switch};
 use kernel::policies::{PolicyFailure, PolicyRow, ScheduledActivation};
 use kernel::{Digest, Feature, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use config::Role;
 use kernel::State;
-use kernel::signed::forgery::Forgery;
+use kernel::signed_requests::forgery::Forgery;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

@@ -21,7 +21,7 @@ use kernel::checks::exchange::{self, Request, Seed, Transport};
 use kernel::checks::hop::Hop;
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::decide::{Evaluation, Slot};
+use kernel::policies::interface::{Evaluation, Slot};
 use kernel::{Digest, Settings};
 use net::cluster_time::system_time_ms;
 use probe::{Exchange, Prober, Timing};

@@ -11,7 +11,7 @@ use commands::options::values::slot;
 use config::PolicySource;
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use crate::commands::author::check::check_configured_policy;
 use crate::commands::author::component::read_config;

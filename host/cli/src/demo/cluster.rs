@@ -17,7 +17,7 @@ use std::time::Duration;
 use api::problem::Problem;
 use config::Role;
 use kernel::checks::filter::Network;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::validators::Validator;
 use kernel::{Amount, AuthMethod, ClusterEvent, Command, NodeId, Operate, Operation, Reply, State};
 use listed::ListedMirror;

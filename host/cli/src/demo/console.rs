@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use config::input::{is_too_large, read_line};
 use kernel::nearest;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use tokio::sync::mpsc;
 
 use super::cluster::MAX_LAG;

@@ -28,7 +28,7 @@ use cluster::Cluster;
 pub use cluster::{default_source, source};
 use config::PolicySource;
 use console::{Commands, ConsoleCommand};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{ClusterEvent, NodeId, Operation};
 use policy::Compiler;
 use pool::PoolWatch;

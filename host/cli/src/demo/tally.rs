@@ -1,7 +1,7 @@
 //! Turns events into lines of text, and counts them for the summary.
 
 use api::view::{MoveView, NodeCounts, operator_name};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::order::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
 

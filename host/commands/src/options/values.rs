@@ -52,17 +52,17 @@ pub fn server_name(text: &str) -> Result<String, ServiceError> {
 }
 
 /// Parses a slot's name on the command line.
-pub fn slot(text: &str) -> Result<kernel::policies::decide::Slot, String> {
-    text.parse().map_err(|error: kernel::policies::decide::UnknownSlot| error.to_string())
+pub fn slot(text: &str) -> Result<kernel::policies::interface::Slot, String> {
+    text.parse().map_err(|error: kernel::policies::interface::UnknownSlot| error.to_string())
 }
 
 /// Rejects the slots that decide no rounds, for commands about rounds.
-pub fn require_round_slot(slot: kernel::policies::decide::Slot) -> Result<(), Failure> {
-    if kernel::policies::decide::Slot::OF_ROUNDS.contains(&slot) {
+pub fn require_round_slot(slot: kernel::policies::interface::Slot) -> Result<(), Failure> {
+    if kernel::policies::interface::Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
     }
 
-    if slot == kernel::policies::decide::Slot::Check {
+    if slot == kernel::policies::interface::Slot::Check {
         return Err(Failure::usage(
             "a check judges the replies of services, which are not stored, so it has no rounds to replay",
             "try it on one service with `pingward check URL`, or on all nodes while checks.mode is `observe`",

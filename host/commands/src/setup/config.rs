@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use config::{self, Config, PolicySource, Role};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use net::listen::certificate::Certificate;
 use serde_json::{Map, Value, json};
 

@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use kernel::base::envelope::{APPROVERS_TYPE, RECORD_TYPE, verify};
 use kernel::base::limits::SIGNED_PAYLOAD_BYTES;
 use kernel::records::record::Record;
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::{Digest, NodeId, Signature};
 use net::keys::NodeKey;
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 
 use super::instructions::Instructions;
 use super::result::{CheckOutcome, HostReason, Verdict};
-use crate::policies::decide::{Description, Evaluation, Fault, FaultKind, LogLine, Policy};
+use crate::policies::interface::{Description, Evaluation, Fault, FaultKind, LogLine, Policy};
 
 /// The time limit of a check where no round shortens it, ms. pacman waits this long, and apt and dnf longer.
 pub const CLIENT_TIMEOUT_MS: u64 = 10_000;

@@ -17,7 +17,7 @@ use super::certificate::CertificateChange;
 use super::ipv6::Ipv6Results;
 use super::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use crate::base::limits::REPORT_ADDRESSES;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::round::merge::bit;
 use crate::round::{Bits, Indexed, PartialReport, rtt_code, rtt_us};
 use crate::{Digest, Feature, FeatureLevel, Ip, NodeId, RoundId, Seat, State, legacy};

@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use minicbor::{Decode, Encode};
 
 use crate::Feature;
-use crate::policies::decide::presence;
+use crate::policies::interface::presence;
 use crate::round::Presence;
 
 crate::named_enum! {

@@ -13,7 +13,7 @@ use super::report::{CheckReport, CheckedRound};
 use super::result::CheckOutcome;
 use super::service::{Endpoint, Host};
 use crate::members::goodbye::SuperOutage;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::round::blame::ExcuseKind;
 use crate::round::merge::bit;
 use crate::round::{Presence, Report, fact};

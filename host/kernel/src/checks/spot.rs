@@ -19,7 +19,7 @@ use super::report::PartialChecks;
 use super::result::{CheckOutcome, CheckResult};
 use super::service::{Endpoint, Host};
 use crate::members::Member;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::facts::{Condition, Observation, RoundFacts};
 use crate::{Digest, Effects, Feature, Ip, NodeId, Rejection, Reply, RoundId, Seat, Standing, State};
 

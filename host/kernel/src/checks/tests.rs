@@ -10,10 +10,10 @@ use super::service::{Endpoint, Service};
 use super::target::Targets;
 use super::walk::CheckWalk;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward, Slot};
+use crate::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward, Slot};
 use crate::round::fixture::{self, partial_from, presence_letters};
 use crate::round::{Indexed, OpenRound, PartialReport, Presence, Report, fact, merge};
-use crate::scripts::world::{SimulatedRound, World, name, node, policy};
+use crate::transcripts::world::{SimulatedRound, World, name, node, policy};
 use crate::{
     Command, FeatureLevel, Ip, Join, Leave, Operation, Outcome, Rejection, RoundId, RowWrite, Seat, SettingChange,
     Settings, Standing,

@@ -36,7 +36,7 @@ use super::visit::Conclusion;
 use crate::base::hasher::Hasher;
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::base::random::mix;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::round::link::{AttemptId, Doubts};
 use crate::round::{OpenRound, draw};
 use crate::{Digest, Feature, FeatureLevel, NodeId, RoundId, State, legacy};

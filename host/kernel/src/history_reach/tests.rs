@@ -1,6 +1,6 @@
 use super::*;
 use crate::points::payout::tests::with_address;
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 use crate::time::Rewind;
 use crate::{LogIndex, Operation, Reply};
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::base::limits::SETTING_CHANGES;
 use crate::operator::config_file::{FileEntry, FileKey, FileValue};
 use crate::operator::operate::Decision;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Effects, Feature, NodeId, Rejection, Reply, Seat, SettingChange, Settings, State};
 
 impl State {

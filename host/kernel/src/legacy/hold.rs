@@ -1,7 +1,7 @@
 //! Below feature level 13, no member is marked as held. The held members are those whose requests were held last.
 
 use crate::members::Member;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Effects, Feature, FeatureLevel, State};
 
 impl State {

@@ -6,11 +6,11 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::one_saved_memory::OnlySavedRow;
-use crate::policies::decide::Slot;
-use crate::policies::handover::{Handover, Source};
-use crate::policies::layout::{Fit, FitKind};
-use crate::policies::memories::{Memories, MemoryPlace, SavedMemory};
-use crate::policies::schema::MemorySchema;
+use crate::policies::interface::Slot;
+use crate::policies::memory::handover::{Handover, Source};
+use crate::policies::memory::layout::{Fit, FitKind};
+use crate::policies::memory::memories::{Memories, MemoryPlace, SavedMemory};
+use crate::policies::memory::schema::MemorySchema;
 use crate::policies::{Memory, STRIKES_BYTES, ScheduledActivation, SlotState};
 use crate::{Digest, Effects, Feature, FeatureLevel, RoundId, RowWrite, State};
 

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::policies::decide::Slot;
-use crate::policies::handover::{Handover, Source};
-use crate::policies::layout::{Fit, FitKind};
-use crate::policies::memories::{LastUpdate, Memories, MemoryPlace, SavedRow};
-use crate::policies::schema::{EXTENDS, MemorySchema};
+use crate::policies::interface::Slot;
+use crate::policies::memory::handover::{Handover, Source};
+use crate::policies::memory::layout::{Fit, FitKind};
+use crate::policies::memory::memories::{LastUpdate, Memories, MemoryPlace, SavedRow};
+use crate::policies::memory::schema::{EXTENDS, MemorySchema};
 use crate::policies::{Memory, SlotState};
 use crate::{Digest, Effects, RoundId, State};
 

@@ -4,7 +4,7 @@ use crate::checks::pool::OldCause;
 use crate::checks::result::{CheckResult, HostReason};
 use crate::checks::tests::{NOT_FOUND, OFFSET, PASSED, V6, checked, measured, merged_at, service};
 use crate::round::Presence;
-use crate::scripts::world::{World, node};
+use crate::transcripts::world::{World, node};
 use crate::{Command, FeatureLevel, Join, Leave, Operation, Outcome, RowWrite, Standing};
 
 mod backoff;

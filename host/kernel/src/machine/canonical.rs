@@ -6,7 +6,7 @@ use minicbor::Encode;
 
 use crate::base::cbor;
 use crate::policies::SlotRow;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Digest, State};
 
 impl State {
@@ -76,7 +76,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use crate::points::ledger::Wallet;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Points, RowWrite, Settings};
 
     #[test]

@@ -18,7 +18,7 @@ use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 pub use self::table::Feature;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{ChangeLogEntry, ChangeSubject, Effects, Rejection, Reply, State};
 
 /// A feature level. Rows and commands from before feature levels existed have level 0.
@@ -122,7 +122,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::World;
+    use crate::transcripts::world::World;
     use crate::{Command, Meta, RaiseLevel, Settings};
 
     #[test]

@@ -14,7 +14,7 @@ use crate::checks::CheckMode;
 use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::ADMISSION_NAMES;
 use crate::points::address::ADDRESS_FORMS;
-use crate::policies::decide::{FaultKind, LimitSettings};
+use crate::policies::interface::{FaultKind, LimitSettings};
 use crate::{Feature, VersionRange};
 
 mod encoding;

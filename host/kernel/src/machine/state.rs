@@ -15,7 +15,7 @@ use crate::members::{Member, NodeTable};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
 use crate::points::payout::Payout;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::policies::{PolicyRow, SlotState};
 use crate::records::order::{Batch, BatchContents, RecordIndex};
 use crate::records::usage::UsageTable;

@@ -61,7 +61,7 @@ fn check_typed(name: impl Display, text: &str, max_chars: usize, level: FeatureL
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::World;
+    use crate::transcripts::world::World;
     use crate::{AuthMethod, Command, Compensation, NodeId, Points, RoundId, Settings};
 
     #[test]
@@ -92,7 +92,7 @@ mod tests {
         let too_long = "я".repeat(REASON_CHARS + 1);
         let mut world = World::at_level(FeatureLevel::FOUR, Settings::default(), &[]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
-        let node = crate::scripts::world::node("A");
+        let node = crate::transcripts::world::node("A");
         let line = Compensation { node, points: Points(1), round: RoundId(0), reason: longest.clone() };
 
         for (level, is_accepted) in [(FeatureLevel::FOUR, false), (FeatureLevel::NEWEST, true)] {

@@ -78,7 +78,7 @@ impl State {
 mod tests {
     use crate::members::owner::OwnerAction;
     use crate::round::cause;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Leave, Operation, RowWrite, Settings};
 
     /// A cluster with rounds of 10 s, whose member A has just left.

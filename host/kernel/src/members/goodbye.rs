@@ -142,8 +142,8 @@ impl Hot {
 mod tests {
     use super::*;
     use crate::round::{Presence, SeatReport, fact};
-    use crate::scripts::world::{SimulatedRound, World, node};
     use crate::settlement::exceptions::Exception;
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, FeatureLevel, RowWrite, Settings};
 
     /// A cluster with the member A, whose super has reported.

@@ -17,7 +17,7 @@ use crate::members::admission::AdmissionError;
 use crate::members::{Member, QueueState};
 use crate::points::address::PayoutAddress;
 use crate::points::receipts::{Receipts, SignedRequest, content_digest};
-use crate::signed::Proof;
+use crate::signed_requests::Proof;
 use crate::{ClusterEvent, Digest, Effects, Feature, NodeId, Points, Rejection, Reply, RoundId, State};
 
 pub mod key;

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::base::limits::REMOVED_MEMBERS;
 use crate::members::{Absence, Hot, Member, QueueState, network};
 use crate::points::payout::PayoutWait;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::Presence;
 use crate::round::facts::RoundFacts;
 use crate::{ClusterEvent, Effects, Feature, MemberStatus, NodeId, Points, RoundId, RowWrite, Standing, State};
@@ -168,7 +168,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::policies::MemoryPlace;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Operation, Settings};
 
     #[test]

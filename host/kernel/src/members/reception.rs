@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn a_first_stream_displaces_only_a_stream_that_is_not_its_members_lowest() {
-        use crate::scripts::world::{SimulatedRound, World, node};
+        use crate::transcripts::world::{SimulatedRound, World, node};
 
         let mut world = World::create(crate::Settings::default(), &[]);
         for name in ["A", "B"] {

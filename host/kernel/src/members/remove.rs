@@ -130,7 +130,7 @@ fn describe_absence(member: &Member, settled: RoundId) -> String {
 mod tests {
     use super::*;
     use crate::members::{Hot, PendingBan};
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Leave, Operation, RowWrite, Settings};
 
     #[test]

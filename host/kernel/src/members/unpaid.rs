@@ -6,7 +6,7 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 
 use crate::members::warning::{Warning, WarningCause};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::Presence;
 use crate::{Digest, MemberNumber, NodeId, RoundRecord, State};
 
@@ -66,7 +66,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{ClusterEvent, Command, Settings};
 
     #[test]

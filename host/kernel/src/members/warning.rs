@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{NodeId, State};
 
 crate::named_enum! {
@@ -127,7 +127,7 @@ Warning::new(WarningCause::Outdated, text)
 
 #[cfg(test)]
 mod tests {
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Operation, SettingChange, Settings};
 
     #[test]

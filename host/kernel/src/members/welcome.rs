@@ -4,7 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::policies::ScheduledActivation;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::grace::grace_rounds;
 use crate::{ClusterId, Digest, Genesis, LogIndex, NodeId, RoundId, State};
 

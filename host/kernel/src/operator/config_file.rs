@@ -16,7 +16,7 @@ use minicbor::{Decode, Encode};
 use crate::base::limits::REASON_BYTES;
 use crate::checks::CheckMode;
 use crate::points::receipts::content_digest;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{
     AuthMethod, Digest, Effects, Feature, Mode, NodeId, Operate, Operation, Rejection, Reply, RowWrite, SettingChange,
     Settings, State,

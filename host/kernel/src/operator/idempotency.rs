@@ -130,7 +130,7 @@ mod tests {
     use alloc::string::String;
 
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{AuthMethod, Command, Operate, Settings};
 
     fn world() -> World {

@@ -11,7 +11,7 @@ use crate::operator::properties::RequiredFeature;
 use crate::points::payout::PayoutRequest;
 use crate::policies::Switch;
 use crate::policies::change::PolicyChangeKind;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::policies::{Activation, ShadowRun, SlotRow};
 use crate::round::Presence;
 use crate::{

@@ -141,7 +141,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::World;
+    use crate::transcripts::world::World;
     use crate::{FeatureLevel, Operation, Settings};
 
     #[test]

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use crate::base::format::pluralize;
 use crate::checks::CheckMode;
 use crate::members::{Member, QueueState};
-use crate::policies::decide::{FaultKind, Slot};
+use crate::policies::interface::{FaultKind, Slot};
 use crate::round::walk::SHORTENED_TIMEOUT_US;
 use crate::settlement::guardrails;
 use crate::{NodeId, ProtocolVersion, Rejection, RoundId, SettingChange, Settings, State};

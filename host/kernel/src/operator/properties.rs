@@ -3,7 +3,7 @@
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
 use crate::policies::approval::Scope;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::supers::permits::TrustedRole;
 use crate::{Digest, Feature, NodeId, Operation};
 

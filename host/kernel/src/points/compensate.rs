@@ -217,8 +217,8 @@ impl State {
 mod tests {
     use super::*;
     use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
-    use crate::scripts::world::{SimulatedRound, World, node};
-    use crate::signed::tests::id;
+    use crate::signed_requests::tests::id;
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Operation, RoundId, Settings};
 
     #[test]

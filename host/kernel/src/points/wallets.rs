@@ -98,7 +98,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::Settings;
-    use crate::scripts::world::{START_MS, SimulatedRound, World, node};
+    use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 
     #[test]
     fn an_empty_wallet_is_dropped_a_day_later() {

@@ -15,8 +15,8 @@ use minicbor::{Decode, Encode};
 use super::{PolicyRow, ScheduledActivation, SlotRow};
 use crate::base::limits::{APPROVAL_MS, APPROVERS};
 use crate::operator::operate::Decision;
-use crate::policies::decide::Slot;
-use crate::signed::Proof;
+use crate::policies::interface::Slot;
+use crate::signed_requests::Proof;
 use crate::supers::permits::TrustedRole;
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind,

@@ -12,7 +12,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::policies::columns::{common_columns, extra_column};
-use crate::policies::decide::{
+use crate::policies::interface::{
     Call, Column, Description, Evaluation, Fault, FaultKind, Judgement, LogLine, Members, Policy, Reward, RoundInput,
     Slot, presence,
 };

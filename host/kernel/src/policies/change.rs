@@ -49,8 +49,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policies::decide::{FaultKind, Slot};
-    use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::policies::interface::{FaultKind, Slot};
+    use crate::transcripts::world::{SimulatedRound, World, policy};
     use crate::{FeatureLevel, Operation, Outcome, RowWrite, SettingChange, Settings};
 
     fn lines(outcome: Outcome) -> Vec<ChangeLogEntry> {

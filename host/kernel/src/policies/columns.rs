@@ -5,7 +5,7 @@
 
 use crate::checks::result::CheckOutcome;
 use crate::members::Member;
-use crate::policies::decide::{Members, flag, presence};
+use crate::policies::interface::{Members, flag, presence};
 use crate::round::{Report, fact};
 use crate::{ProtocolVersion, State};
 

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 use super::SlotRow;
 use crate::base::limits::{FAILING_MS, FAILING_ROLLBACK_MS, FAULT_WINDOW_ROUNDS};
 use crate::checks::CheckMode;
-use crate::policies::decide::{FaultKind, Slot};
+use crate::policies::interface::{FaultKind, Slot};
 use crate::{Digest, Effects, Feature, RoundId, RowWrite, State};
 
 /// The latest fault of one kind that a policy has had.
@@ -106,7 +106,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::transcripts::world::{SimulatedRound, World, policy};
     use crate::{FeatureLevel, Operation, Settings};
 
     fn world(interval_ms: u64) -> World {

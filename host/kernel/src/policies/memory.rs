@@ -1,4 +1,13 @@
 //! What a policy remembers about each member, and the changes of it that a settlement carries.
+//!
+//! A memory belongs to a [`schema`], and schemas that share rows form a [`layout`]. A slot has several [`memories`], and
+//! [`handover`] decides which of them a policy gets.
+
+pub mod handover;
+pub mod layout;
+pub mod memories;
+pub(super) mod move_memory;
+pub mod schema;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 
 use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};
 use crate::base::limits::NOTICE_ROUNDS;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
 
 /// An operator's rollback, stored until another policy becomes active.

@@ -15,8 +15,8 @@ use crate::base::limits::{
 };
 use crate::operator::names::OperatorRole;
 use crate::policies::Switch;
-use crate::policies::decide::Slot;
-use crate::policies::decide::WasiAnswers;
+use crate::policies::interface::Slot;
+use crate::policies::interface::WasiAnswers;
 use crate::policies::{PolicyRow, SlotRow};
 use crate::{
     ChangeLogEntry, ChangeSubject, Chunk, ClusterEvent, Digest, Effects, Feature, PolicyEventKind, PolicyStep, Ready,
@@ -340,7 +340,7 @@ pub(crate) fn truncate(text: &str, bytes: usize) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, policy};
+    use crate::transcripts::world::{SimulatedRound, World, policy};
     use crate::{Command, Operation, Settings};
 
     /// Uploads the first `len` bytes of a component whose bytes are `text`.

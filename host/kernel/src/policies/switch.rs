@@ -3,9 +3,9 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 
-use super::schema::MemorySchema;
+use super::memory::schema::MemorySchema;
 use super::{IncomingMemory, ScheduledActivation, Switch};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::settlement::guardrails;
 use crate::{ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, State};
 

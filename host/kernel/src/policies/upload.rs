@@ -58,7 +58,7 @@ mod tests {
 
     use super::*;
     use crate::base::limits::COMPONENT_BYTES;
-    use crate::scripts::world::World;
+    use crate::transcripts::world::World;
     use crate::{Chunk, Command, FeatureLevel, Settings};
 
     #[test]

@@ -25,7 +25,7 @@ use super::order::Batch;
 use super::validators::Validator;
 use crate::base::limits::OPEN_BATCHES;
 use crate::operator::operate::Decision;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{ChangeSubject, ClusterEvent, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
 
 /// The attempts in which a validator may have signed a root that its disk does not have. The default is none.

@@ -3,7 +3,7 @@
 use core::fmt;
 
 use crate::base::format::pluralize;
-use crate::policies::decide::Tariff;
+use crate::policies::interface::Tariff;
 use crate::settlement::guardrails::tariff_fits;
 use crate::{Points, Settings};
 

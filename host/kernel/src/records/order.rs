@@ -19,7 +19,7 @@ use super::validators::Validators;
 use crate::base::cbor::impl_codec;
 use crate::base::limits::{BATCHES_DROPPED, SIGNED_EXPIRY_MS};
 use crate::points::ledger::Account;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{
     ClusterEvent, ClusterId, Digest, Effects, Feature, LedgerLine, LineKind, LogIndex, NodeId, Points, Rejection,
     Reply, RoundId, RowWrite, State,

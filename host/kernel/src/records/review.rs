@@ -11,7 +11,7 @@ use core::fmt;
 use super::author_facts::AuthorFacts;
 use super::certificate::Verdict;
 use super::order::{Batch, BatchContents};
-use crate::policies::decide::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
+use crate::policies::interface::{Description, Evaluation, Fault, LogLine, Policy, check_lengths, check_reason_codes};
 use crate::{Digest, NodeId};
 
 /// The code of a record on which the policy fails: the host refuses the record. No policy may return this code.
@@ -210,7 +210,7 @@ pub(crate) mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::policies::decide::{Call, FaultKind, Judgement, Reward};
+    use crate::policies::interface::{Call, FaultKind, Judgement, Reward};
 
     /// Refuses bodies that begin with `-`, and fails with the given fault on those that begin with `!`.
     pub struct Picky(pub Description, pub FaultKind);

@@ -29,7 +29,7 @@ use super::sealed_batch::Proofs;
 use super::tenure::ProofScope;
 use super::times::SignedTimes;
 use super::tree;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{
     ClusterEvent, ClusterId, Digest, Effects, Feature, LogIndex, NodeId, Rejection, Reply, RowWrite, Signature, State,
 };

@@ -26,8 +26,8 @@ use super::seal::Seal;
 use super::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected, least_quorum};
 use crate::base::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, pae};
 use crate::base::random::Random;
-use crate::policies::decide::Slot;
-use crate::scripts::world::{START_MS, SimulatedRound, World, policy};
+use crate::policies::interface::Slot;
+use crate::transcripts::world::{START_MS, SimulatedRound, World, policy};
 use crate::{
     Amount, Claim, ClusterId, Command, Compensation, Digest, Join, NodeId, Operation, Points, Rejection, Reply,
     RoundId, RowWrite, SettingChange, Settings, Signature, Transfer, Transferred, testing,

@@ -15,7 +15,7 @@ use super::set_limits::SetLimits;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
 use crate::operator::operate::Decision;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind, Rejection, Reply,
     RowWrite, Signature, State, is_name,

@@ -16,7 +16,7 @@ use alloc::string::{String, ToString};
 use core::fmt;
 
 use crate::points::statement::{Statement, StatementTree};
-use crate::policies::decide::Policy;
+use crate::policies::interface::Policy;
 use crate::{
     Command, Digest, Feature, FeatureLevel, LogIndex, NodeId, Outcome, Rejection, RoundId, RowWrite, Settle, State,
 };

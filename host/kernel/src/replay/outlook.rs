@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::base::format::format_duration;
 use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
-use crate::policies::decide::{Policy, Slot};
+use crate::policies::interface::{Policy, Slot};
 use crate::replay::simulation::{NextRound, Rules, SortedLookup, record};
 use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{Digest, NodeId, RoundRecord, Standing, State};

@@ -8,7 +8,7 @@ use core::fmt;
 
 use crate::base::format::pluralize;
 use crate::policies::calls::{DecisionInputs, Inputs};
-use crate::policies::decide::{Fault, Policy, Reward, Slot, Tariff, presence};
+use crate::policies::interface::{Fault, Policy, Reward, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};
 
@@ -161,10 +161,10 @@ impl fmt::Display for Concern {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policies::decide::{Call, Description, Evaluation, Judgement};
+    use crate::policies::interface::{Call, Description, Evaluation, Judgement};
     use crate::round::cause;
-    use crate::scripts::world::{SimulatedRound, World, node, policy};
     use crate::testing::NativePolicy;
+    use crate::transcripts::world::{SimulatedRound, World, node, policy};
     use crate::{Command, Settings};
 
     fn concern(name: &str, down: &[&str], causes: u8) -> Option<Concern> {

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 use crate::members::Member;
 use crate::members::admission::Terms;
 use crate::policies::PolicyRow;
-use crate::policies::decide::{Fault, Slot, presence};
+use crate::policies::interface::{Fault, Slot, presence};
 use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{

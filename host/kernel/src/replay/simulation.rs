@@ -11,7 +11,7 @@ use core::iter::Peekable;
 
 use crate::members::{Member, QueueState};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Slot, presence};
+use crate::policies::interface::{Slot, presence};
 use crate::policies::{PolicyRow, ScheduledActivation};
 use crate::round::{Bits, Indexed, Presence, Report, fact};
 use crate::{

@@ -69,7 +69,7 @@ pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 
 use crate::checks::CheckMode;
 use crate::checks::report::CheckReport;
-use crate::policies::decide::presence;
+use crate::policies::interface::presence;
 use crate::{RoundId, Seat, Term};
 
 /// Whether a member was up in a round. Unknown must never be treated as down.

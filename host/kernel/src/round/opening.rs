@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 
 use super::{OpenRound, SeatRow};
 use crate::base::limits::{IDLE_INTERVALS, STORED_QUEUES};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Digest, NodeId, RoundId, State, Term};
 
 /// The reason why a leader does not open a round yet.

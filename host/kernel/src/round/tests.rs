@@ -12,7 +12,7 @@ use super::observer::{Action, Observer};
 use super::walk::Pong;
 use super::*;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
     ClusterEvent, Command, FeatureLevel, LogIndex, Move, NodeId, Operation, ProtocolVersion, Reply, RoundRecord,

@@ -5,7 +5,7 @@ use alloc::collections::BTreeSet;
 
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::Member;
-use crate::policies::decide::{Description, Fault, Slot};
+use crate::policies::interface::{Description, Fault, Slot};
 use crate::policies::{Memory, MemoryPlace};
 use crate::settlement::settle::Settlement;
 use crate::{Answer, Digest, Effects, Mode, NodeId, RowWrite, Settings};

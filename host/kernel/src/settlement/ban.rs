@@ -25,8 +25,8 @@ use crate::base::limits::SELECTED_NODES;
 use crate::members::{Member, QueueState};
 use crate::operator::operate::Decision;
 use crate::policies::MemoryPlace;
-use crate::policies::decide::Slot;
-use crate::policies::layout::Layout;
+use crate::policies::interface::Slot;
+use crate::policies::memory::layout::Layout;
 use crate::round::Presence;
 use crate::{
     ChangeSubject, ClusterEvent, Digest, Effects, Feature, FeatureLevel, LogIndex, Move, MoveCause, NodeId, Rejection,

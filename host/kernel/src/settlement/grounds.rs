@@ -11,7 +11,7 @@ use minicbor::{Decode, Encode};
 
 use crate::checks::CheckMode;
 use crate::checks::result::CheckResult;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
 use crate::{
     Answer, Digest, Effects, Feature, Ip, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,

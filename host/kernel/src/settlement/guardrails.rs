@@ -17,8 +17,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::machine::settings::Purpose;
-use crate::policies::decide::{Description, Fault, FaultKind, Slot, Tariff};
-use crate::policies::{decide, deflate_delta, inflate_delta, xor};
+use crate::policies::interface::{Description, Fault, FaultKind, Slot, Tariff};
+use crate::policies::{deflate_delta, inflate_delta, interface, xor};
 use crate::{BanColumns, BasisPoints, Effects, Feature, Mode, RewardColumns, RoundId, RowWrite, Settings, State};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
@@ -193,7 +193,7 @@ pub(crate) fn check_ban<'a>(
     settings: &Settings,
     mode: Mode,
 ) -> Result<Cow<'a, [u8]>, Fault> {
-    decide::check_lengths(
+    interface::check_lengths(
         &[
             ("strikes", columns.strikes.len()),
             ("standing", columns.standing.len()),
@@ -202,8 +202,8 @@ pub(crate) fn check_ban<'a>(
         ],
         population,
     )?;
-    decide::check_standing_codes(&columns.standing)?;
-    decide::check_reason_codes(&columns.reasons, description)?;
+    interface::check_standing_codes(&columns.standing)?;
+    interface::check_reason_codes(&columns.reasons, description)?;
     memory_change(&columns.delta, population, description, settings, mode)
 }
 
@@ -216,8 +216,8 @@ pub(crate) fn check_reward<'a>(
     settings: &Settings,
     mode: Mode,
 ) -> Result<Cow<'a, [u8]>, Fault> {
-    decide::check_lengths(&[("points", columns.points.len()), ("reasons", columns.reasons.len())], population)?;
-    decide::check_reason_codes(&columns.reasons, description)?;
+    interface::check_lengths(&[("points", columns.points.len()), ("reasons", columns.reasons.len())], population)?;
+    interface::check_reason_codes(&columns.reasons, description)?;
     check_points(&columns.points, members_for_points, settings)?;
     memory_change(&columns.delta, population, description, settings, mode)
 }
@@ -303,7 +303,7 @@ pub(crate) fn limit_exclusions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, node, policy};
+    use crate::transcripts::world::{SimulatedRound, World, node, policy};
     use crate::{Answer, Command, FeatureLevel};
 
     /// Whether a round may pay these points to one member.

@@ -15,7 +15,7 @@
 use alloc::vec::Vec;
 
 use crate::members::{Absence, Member};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::Presence;
 use crate::{Effects, Feature, FeatureLevel, Meta, NodeId, RoundId, Standing, State};
 

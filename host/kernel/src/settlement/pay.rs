@@ -4,7 +4,7 @@
 //! one that is paid. Negative points are taken from an eligible member of any standing.
 
 use crate::members::{Hot, Member, QueueState};
-use crate::policies::decide::{Slot, Tariff};
+use crate::policies::interface::{Slot, Tariff};
 use crate::round::Presence;
 use crate::settlement::answers::apply_memory_change;
 use crate::settlement::guardrails;

@@ -94,8 +94,8 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use crate::policies::decide::{FaultKind, Slot};
-    use crate::scripts::world::{SimulatedRound, World};
+    use crate::policies::interface::{FaultKind, Slot};
+    use crate::transcripts::world::{SimulatedRound, World};
     use crate::{Command, Operation, Settings};
 
     fn cluster() -> World {

@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{
     Answer, ClusterEvent, Digest, Effects, Feature, Mode, Points, RoundRecord, RowWrite, Settle, SlotDecision,
     SlotRecord, State,

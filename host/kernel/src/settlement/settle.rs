@@ -29,7 +29,7 @@ use alloc::vec::Vec;
 use crate::base::cbor::Codec as _;
 use crate::checks::CheckMode;
 use crate::members::Member;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::policies::{PolicyRow, SlotState};
 use crate::round::Report;
 use crate::settlement::guardrails;

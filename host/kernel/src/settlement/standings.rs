@@ -15,7 +15,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::members::{Member, QueueState};
-use crate::policies::decide::{Description, Slot};
+use crate::policies::interface::{Description, Slot};
 use crate::policies::{MemoryPlace, STRIKES_BYTES};
 use crate::round::Presence;
 use crate::settlement::answers::{CheckedAnswer, apply_memory_change};

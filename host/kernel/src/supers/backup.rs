@@ -34,8 +34,8 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::World;
     use crate::time::{AdjustTime, ClockOffsets};
+    use crate::transcripts::world::World;
     use crate::{Command, FeatureLevel, Settings};
 
     fn record(world: &mut World) -> Result<Reply, Rejection> {

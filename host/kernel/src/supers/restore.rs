@@ -243,7 +243,7 @@ mod tests {
     use crate::members::{Hello, HelloRejection};
     use crate::records::past::EarlierSets;
     use crate::records::validators::Validator;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super};
 
     fn restore_at(founder: &str, genesis: u8, level: FeatureLevel) -> Command {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::Standing;
 use crate::checks::exchange::Transport;
-use crate::policies::decide::{
+use crate::policies::interface::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, Members, Policy, Reward, Slot, Tariff, flag, presence,
 };
 use crate::records::review::Review;

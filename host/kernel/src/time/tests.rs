@@ -8,9 +8,9 @@ use super::*;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::points::ledger::{LastTransfer, Wallet};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Slot, flag};
-use crate::scripts::world::{START_MS, SimulatedRound, World, node};
+use crate::policies::interface::{Slot, flag};
 use crate::supers::permits::TrustedRole;
+use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 use crate::{
     Command, Digest, FeatureLevel, Genesis, Leave, Operation, Points, Restore, RowWrite, Settings, Transfer,
     Transferred, testing,

@@ -34,7 +34,7 @@ use kernel::checks::service::text_with_address;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
 use kernel::policies::PolicyRow;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::outlook::Outlook;
 use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Observation, RoundFacts};

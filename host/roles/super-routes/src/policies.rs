@@ -16,8 +16,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use kernel::Digest;
 use kernel::State as Cluster;
-use kernel::policies::decide::Slot;
-use kernel::policies::memories::Memories;
+use kernel::policies::interface::Slot;
+use kernel::policies::memory::memories::Memories;
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 

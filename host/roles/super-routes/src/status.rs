@@ -10,7 +10,7 @@ use api::view::{
 };
 use axum::response::{IntoResponse as _, Response};
 use kernel::checks::CheckMode;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, State};
 use rest::capacity::blocking;
 use rest::metrics::Series;

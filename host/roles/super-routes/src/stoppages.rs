@@ -4,7 +4,7 @@ use std::fmt;
 
 use api::view::{Stoppage, tolerated_failures};
 use kernel::State;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use supernode::alerts::Health;
 
 /// Only the leader knows which batches are stuck. Without its word, a super assumes it of a batch that has waited this long, ms.

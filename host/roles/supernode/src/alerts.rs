@@ -39,7 +39,7 @@ use forgeries::SuperForgeries;
 use history::HistoryWatch;
 use idle_supers::IdleSupers;
 use kernel::history_reach::HistoryDemand;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{NodeId, RoundId, State};
 use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;

@@ -31,7 +31,7 @@ use kernel::checks::result::CheckResult;
 use kernel::checks::service::text_with_address;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
-use kernel::policies::decide::Policy;
+use kernel::policies::interface::Policy;
 use kernel::round::OpenRound;
 use kernel::{Digest, NodeId, Seat, State};
 use parking_lot::Mutex;

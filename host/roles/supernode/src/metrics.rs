@@ -11,7 +11,7 @@ use checks::CheckMetrics;
 use kernel::Standing;
 use kernel::history_reach::Reach;
 use kernel::members::HelloRejection;
-use kernel::policies::decide::{FaultKind, Slot};
+use kernel::policies::interface::{FaultKind, Slot};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::problem::{Code, Problem};
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::interface::{LimitSettings, Slot};
 use kernel::policies::upload::is_large;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat, State};
 use parking_lot::Mutex;

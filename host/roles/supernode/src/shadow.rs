@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use api::view::ShadowStatus;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::interface::{Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
 use kernel::replay::shadow::{RoundDifference, Shadow};
 use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use kernel::members::owner::OwnerAction;
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, presence};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, presence};
 use kernel::replay::outlook::Projection;
 use kernel::round::{Presence, guard};
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     Command, Entry, FeatureLevel, LogIndex, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State,

@@ -13,7 +13,7 @@ use std::{fs, io};
 use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::base::text::{decode, lookalike_in_line};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::de::DeserializeOwned;
 

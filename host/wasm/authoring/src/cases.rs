@@ -8,8 +8,8 @@
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
 //! - Replies: what services send to a check, and the expected verdict on each.
 
-use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot};
+use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot};
 use kernel::{Settings, Standing};
 use policy::{Engine, Environment, Findings, Purpose, admit, check_description, prepare};
 use serde_json::Value as Json;

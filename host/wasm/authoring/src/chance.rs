@@ -212,7 +212,7 @@ fn string_length(text: &str, quote: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::decide::Slot;
+    use kernel::policies::interface::Slot;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use kernel::checks::exchange::{self, BATCH_BYTES, Reply, Seed};
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
+use kernel::policies::interface::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use kernel::Settings;
 use kernel::base::plain;
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::policies::interface::{Fault, Policy, Slot};
 use policy::round_calls;
 
 use crate::cases::{CaseWriter, Expected, fields};

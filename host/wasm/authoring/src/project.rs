@@ -8,7 +8,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::contract::{AUTHORS_WIT, CHECK_WIT, world};
 use toml::Table;
 

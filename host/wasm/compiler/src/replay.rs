@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
-use kernel::policies::decide::Policy;
+use kernel::policies::interface::Policy;
 use kernel::policies::upload::is_large;
 use kernel::replay::audit::Policies;
 use kernel::{Digest, State};

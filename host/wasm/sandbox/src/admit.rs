@@ -24,8 +24,8 @@ use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::base::plain;
 use kernel::checks::result::Verdict;
 use kernel::policies::columns::{EXTRA, is_extra};
-use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{Description, FaultKind, LimitSettings, PolicyLimits, Slot};
+use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{Description, FaultKind, LimitSettings, PolicyLimits, Slot};
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
 

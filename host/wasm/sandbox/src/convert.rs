@@ -3,7 +3,7 @@
 
 use kernel::checks::exchange::{Reply, Request, Transport};
 use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::decide::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::policies::interface::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 
 /// The worlds of the folder `wit`.

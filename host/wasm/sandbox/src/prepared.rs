@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kernel::base::plain;
 use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
 use kernel::checks::result::Verdict;
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward, Slot,
     WasiAnswers,
 };

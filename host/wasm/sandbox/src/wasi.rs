@@ -2,7 +2,7 @@
 //! other function ends the call. A policy thus runs with any standard library, and learns nothing about the machine.
 
 use kernel::base::plain;
-use kernel::policies::decide::WasiAnswers;
+use kernel::policies::interface::WasiAnswers;
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, Linker, ResourceType};
 

@@ -2,7 +2,7 @@
 
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::Service;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, LogIndex};
 use proptest::option;
 use proptest::prelude::*;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kernel::base::limits::OPEN_BATCHES;
-use kernel::policies::decide::LimitSettings;
-use kernel::policies::decide::WasiAnswers;
+use kernel::policies::interface::LimitSettings;
+use kernel::policies::interface::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::certificate::Certificate;
 use kernel::records::copies::Holdings;

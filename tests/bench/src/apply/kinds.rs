@@ -12,7 +12,7 @@ use kernel::operator::names::OperatorRole;
 use kernel::operator::page::PageChange;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{PayoutRequest, PayoutRow};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::attempts::RenewAttempt;
 use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
 use kernel::records::record_set::RecordSet;

@@ -20,7 +20,7 @@ use kernel::records::record::Record;
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use kernel::round::Presence;
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     Command, Compensation, Digest, FeatureLevel, Genesis, Leave, LogIndex, NodeId, Operation, Points, Restore, RoundId,

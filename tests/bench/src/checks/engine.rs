@@ -13,7 +13,7 @@ use kernel::checks::service::Service;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
 use kernel::machine::command::{self, Join};
-use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::interface::{Policy, Slot};
 use kernel::round::OpenRound;
 use kernel::{NodeId, Settings};
 use rustix::time::{ClockId, clock_gettime};

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use kernel::checks::service::Service;
-use kernel::policies::decide::WasiAnswers;
+use kernel::policies::interface::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;

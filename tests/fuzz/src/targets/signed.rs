@@ -9,7 +9,7 @@ use kernel::base::envelope::{
     MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
 use kernel::records::record::Record;
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::{Command, Digest};
 use serde_json::json;
 

@@ -9,7 +9,7 @@ mod story;
 
 use std::collections::BTreeSet;
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Operation, SettingChange, State, testing};
 pub use kinds::FaultKind;
 pub(crate) use plan::Plan;

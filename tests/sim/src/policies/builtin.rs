@@ -1,6 +1,6 @@
 //! The built-in ban and reward policies, compiled natively from the crates of their components.
 
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff};
 use pingward_sdk::{export, types};
 
 pub(crate) const BAN_STRIKES: &[u8] = b"ban-strikes";

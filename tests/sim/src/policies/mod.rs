@@ -6,7 +6,7 @@ mod builtin;
 use builtin::BuiltinPolicy;
 pub(crate) use builtin::{BAN_STRIKES, REWARD_FLAT};
 use kernel::checks::exchange::Transport;
-use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::interface::{Policy, Slot};
 use kernel::testing::{NativePolicy, PolicyUpload};
 
 use crate::mirrors::{self, CHECK_HTTP};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kernel::checks::report::PartialChecks;
 use kernel::checks::walk::CheckPlan;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::leader::{LeaderStep, MergeInput};
 use kernel::round::link::Doubts;

@@ -3,7 +3,7 @@
 use kernel::base::format::pluralize;
 use kernel::policies::NEUTRAL;
 use kernel::policies::change::PolicyChangeKind;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{ChangeLogEntry, ChangeSubject, PolicyStep};
 
 /// A change in words. The text still has complete keys and digests.

@@ -32,7 +32,7 @@ pub use dry_run::{DryRun, dry_run};
 use history::History;
 pub use history::fetch;
 use kernel::Command;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::backtest::{Run, Score, Step};
 use kernel::replay::simulation::Rules;
 pub use period::PeriodOptions;

@@ -13,8 +13,10 @@ use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff};
+use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{
+    Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff,
+};
 use kernel::{Digest, Settings};
 use serde_json::json;
 
@@ -258,7 +260,7 @@ impl CapturedCase {
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = &self.view.fault else { return Ok(()) };
         let Some(kind) = FaultKind::parse(&fault.kind) else { return Ok(()) };
-        let fault = kernel::policies::decide::Fault::new(kind, &fault.message);
+        let fault = kernel::policies::interface::Fault::new(kind, &fault.message);
 
         let inputs = self.inputs.clone();
         let names = self.names.clone();

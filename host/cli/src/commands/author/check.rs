@@ -11,7 +11,7 @@ use commands::options::values::slot;
 use commands::text::{pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 
 use super::fault::explain_fault;

@@ -10,7 +10,7 @@ use commands::text::note;
 use config::{builtin, input, json};
 use kernel::Settings;
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::policies::upload::is_large;
 
 /// The engine of every command.

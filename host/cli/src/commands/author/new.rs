@@ -7,7 +7,7 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
 use commands::text::{note, pairs};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 /// Create a policy project that builds and passes its own test cases
 ///

@@ -11,7 +11,7 @@ use commands::options::output::{Format, OutputOptions};
 use commands::options::values::slot;
 use commands::text::{pluralize, print};
 use kernel::Settings;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use serde_json::json;
 
 use super::build::{build_if_project, warn_about_chance};

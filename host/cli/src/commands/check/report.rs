@@ -9,7 +9,7 @@ use kernel::checks::filter::DEFAULT_PORTS;
 use kernel::checks::hop::{Hop, NotFollowed};
 use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
 use kernel::checks::service::Host;
-use kernel::policies::decide::Description;
+use kernel::policies::interface::Description;
 use net::cluster_time::system_time_ms;
 use probe::Exchange;
 use serde_json::{Value, json};

@@ -25,7 +25,7 @@ use commands::options::values::{reason, slot};
 use commands::text::{Columns, NONE, capture_hint, field, pluralize, short, time};
 use http::Method;
 use kernel::RoundId;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use serde::de::IgnoredAny;
 use serde_json::json;
 

@@ -15,7 +15,7 @@ use commands::options::output::OutputOptions;
 use commands::text::pluralize;
 use kernel::base::format::hex;
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{Fault, FaultKind, Policy, Slot};
+use kernel::policies::interface::{Fault, FaultKind, Policy, Slot};
 use kernel::{Digest, Standing};
 use policy::{Environment, Purpose};
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,7 @@
 use api::view::NodeState;
 use api::view::explanation::Explanation;
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, NodeId, State};
 use supernode::SuperPart;
 

@@ -4,7 +4,7 @@ use api::text::{set_command, stage_command};
 use api::view::{PoliciesView, PolicyView, SettingsView};
 use config::{Component, Config, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, Settings};
 
 use super::Finding;

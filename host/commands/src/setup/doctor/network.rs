@@ -10,7 +10,7 @@ use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
 use kernel::base::plain;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{NodeId, ProtocolVersion, Standing};
 use net::connect::LocalEndpoint;
 use net::connect::resolve;

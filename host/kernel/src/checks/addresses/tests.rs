@@ -7,7 +7,7 @@ use crate::checks::service::Endpoint;
 use crate::checks::target::Targets;
 use crate::checks::tests::{NOT_FOUND, PASSED, V4, V6, checked};
 use crate::checks::visit::Conclusion;
-use crate::scripts::world::{World, node};
+use crate::transcripts::world::{World, node};
 
 const HIGHER: Ip = Ip::V4([127, 0, 0, 2]);
 

@@ -3,7 +3,7 @@ use crate::checks::service::Endpoint;
 use crate::checks::target::Targets;
 use crate::checks::tests::{NOT_FOUND, PASSED, checked};
 use crate::members::warning::WarningCause;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{FeatureLevel, Operation, SettingChange};
 
 const DAY_MS: u64 = 24 * 3_600_000;

@@ -3,7 +3,7 @@
 use crate::FeatureLevel;
 use crate::checks::pool::OldCause;
 use crate::checks::tests::{OFFSET, measured};
-use crate::scripts::world::World;
+use crate::transcripts::world::World;
 
 #[test]
 fn a_mirror_that_misses_the_updates_of_a_cyclic_origin_fails_alone() {

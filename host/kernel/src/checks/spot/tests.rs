@@ -4,7 +4,7 @@ use crate::checks::result::{HostReason, Verdict};
 use crate::checks::tests::{NOT_FOUND, PASSED, V4, checked};
 use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
-use crate::scripts::world::{World, node, policy};
+use crate::transcripts::world::{World, node, policy};
 use crate::{Command, FeatureLevel, Operation};
 
 fn row() -> NodeId {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::policies::decide::{Fault, Tariff};
+use crate::policies::interface::{Fault, Tariff};
 use crate::round::{Report, SignedPartialReport};
 use crate::{Digest, LogIndex, RoundId, Term};
 

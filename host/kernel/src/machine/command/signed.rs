@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 
 use minicbor::{Decode, Encode};
 
-use crate::signed::Proof;
+use crate::signed_requests::Proof;
 use crate::{Digest, NodeId};
 
 /// The amount that a claim requests.

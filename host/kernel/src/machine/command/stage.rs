@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{AuthMethod, Author};
-use crate::policies::decide::{Description, Slot};
+use crate::policies::interface::{Description, Slot};
 use crate::{Digest, Seat};
 
 /// See [`Command::Chunk`](super::Command::Chunk).

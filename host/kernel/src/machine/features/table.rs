@@ -118,7 +118,7 @@ features! {
     Receipts = 5,
     /// The sequence of a signed request has a limit.
     SequenceLimit = 5,
-    /// Claims, transfers, owners' requests and records with a fee must be [`signed`](crate::signed).
+    /// Claims, transfers, owners' requests and records with a fee must be [`signed`](crate::signed_requests).
     AuthorSignatures = 5,
     /// An objection contests one decision, and a member can object to a later one meanwhile.
     NumberedObjections = 5,
@@ -364,7 +364,7 @@ features! {
     GroupBans = 11,
 
     // Release 0.13.0
-    /// Memory and strikes belong to their schema at each [`handover`](crate::policies::handover), and a schema can extend another.
+    /// Memory and strikes belong to their schema at each [`handover`](crate::policies::memory::handover), and a schema can extend another.
     MemoryBySchema = 12,
     /// A connection that closes during the TLS handshake of a check has its own reason.
     HandshakeClosedReason = 12,
@@ -384,7 +384,7 @@ features! {
     RoundLengthGrace = 13,
     /// Operators can declare [`maintenance`](crate::operator::maintenance).
     OperatorMaintenance = 13,
-    /// A slot saves several memories, a schema can [add to](crate::policies::layout) another, and a restore returns the reward policy's memory with the points.
+    /// A slot saves several memories, a schema can [add to](crate::policies::memory::layout) another, and a restore returns the reward policy's memory with the points.
     SharedMemory = 13,
     /// Reports and the state have the [`certificate`](crate::checks::certificate) of a service that will soon expire.
     CertificateWarnings = 13,

@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use crate::members::owner::maintenance::Window;
 use crate::policies::EMERGENCY;
 use crate::policies::change::PolicyChangeKind;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::records::set_limits::SetId;
 use crate::{AuthMethod, Digest, LogIndex, NodeId, RoundId};
 

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::checks::report::CheckCounts;
 use crate::members::facts::RecordedFacts;
 use crate::points::ledger::Account;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::round::GuardResult;
 use crate::settlement::exceptions::Exception;
 use crate::{AuthMethod, Digest, LogIndex, MemberNumber, NodeId, Points, RoundId, Standing, Term};

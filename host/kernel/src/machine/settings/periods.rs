@@ -38,7 +38,7 @@ impl Settings {
 mod tests {
     use super::*;
     use crate::operator::config_file::FileReading;
-    use crate::scripts::world::{World, node};
+    use crate::transcripts::world::{World, node};
     use crate::{FeatureLevel, Operation, SettingChange};
 
     const HOURLY: (&str, &str) = ("round.interval_ms", "3600000");

@@ -8,7 +8,7 @@ use super::State;
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::{Hot, Member};
 use crate::policies::MemoryPlace;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Author, ChangeLogEntry, ClusterEvent, LedgerLine, LogIndex, MemberNumber, Move, NodeId, Points, RowWrite};
 
 /// The purpose for which a command is applied. No decision depends on it.
@@ -152,7 +152,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::World;
+    use crate::transcripts::world::World;
     use crate::{Command, Settings};
 
     #[test]

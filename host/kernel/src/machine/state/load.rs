@@ -7,7 +7,7 @@ use crate::RowWrite;
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::{Member, network};
 use crate::policies::MemoryPlace;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::records::order::RecordIndex;
 
 impl State {

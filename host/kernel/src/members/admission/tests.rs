@@ -1,8 +1,8 @@
 use super::*;
 use crate::members::{Hello, HelloRejection};
 use crate::operator::names::OperatorRole;
-use crate::scripts::world::{SimulatedRound, World, node};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Ip, Operation, SettingChange};
 
 const HOUR_MS: u64 = 3_600_000;

@@ -4,8 +4,8 @@ use super::*;
 use crate::checks::service::Endpoint;
 use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
-use crate::scripts::world::{World, node};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
+use crate::transcripts::world::{World, node};
 use crate::{Command, Join, Operation, Rejection, Settings};
 
 /// Each row has its position as its id.

@@ -1,6 +1,6 @@
 use super::*;
 use crate::base::limits::REFUSED_WAIT_MS;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Leave, Operation, Settings};
 
 fn hello(world: &World, name: &str) -> Hello {

@@ -14,7 +14,7 @@ use crate::base::format::pluralize;
 use crate::base::plain;
 use crate::policies::PolicyRow;
 use crate::policies::columns::{Extra, NO_NUMBER};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Digest, Rejection, State};
 
 /// Rounding may move one of this many parts of a column's sum.

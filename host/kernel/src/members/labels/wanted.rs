@@ -15,7 +15,7 @@ use crate::members::Member;
 use crate::members::list::sync::{RowEffect, SyncPlan};
 use crate::policies::PolicyRow;
 use crate::policies::columns::Extra;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{NodeId, State};
 
 /// Values that a policy asks for and no member has, each as `key=value`.

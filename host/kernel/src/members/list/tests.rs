@@ -8,13 +8,13 @@ use crate::checks::target::Targets;
 use crate::checks::tests::{NOT_FOUND, PASSED, checked};
 use crate::members::labels::{LabelError, LabelFilter};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Slot, presence};
+use crate::policies::interface::{Slot, presence};
 use crate::round::Indexed;
 use crate::round::blame::ExcuseKind;
 use crate::round::facts::{Condition, Observation};
-use crate::scripts::world::World;
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 use crate::supers::restore::report::Subject;
+use crate::transcripts::world::World;
 use crate::{Command, Join, Operation, Points, Standing, testing};
 
 mod bans;
@@ -426,7 +426,7 @@ fn a_restore_keeps_the_list_in_the_queue_and_repeats_later_syncs() {
     assert_eq!(world.pool_names(), "a", "the others have left, or have not passed at their new URLs");
 
     world.term.0 += 1;
-    world.apply(testing::start_term(world.term.0, crate::scripts::world::node("new"), world.now_ms)).reply.unwrap();
+    world.apply(testing::start_term(world.term.0, crate::transcripts::world::node("new"), world.now_ms)).reply.unwrap();
     world.check_listed(3, "");
     assert_eq!((world.pool_names().as_str(), world.listed("d").owner_key()), ("abd", Some(id(OWNER))));
     assert!(world.listed("c").is_dropped() && world.listed("e").is_dropped());

@@ -3,7 +3,7 @@
 use super::*;
 use crate::members::owner::OwnerAction;
 use crate::round::{cause, fact};
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Leave, Operation, Settings};
 
 /// A cluster without policies and with rounds of 10 s, in which A has served.

@@ -6,9 +6,9 @@ use super::objection::ObjectionError;
 use super::*;
 use crate::base::limits::{MAINTENANCE_WINDOWS, OBJECTION_CHARS, OPEN_OBJECTIONS};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Slot, flag};
+use crate::policies::interface::{Slot, flag};
 use crate::round::guard;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Leave, Meta, Operation, Settings, Standing, testing};
 
 const HOUR: u64 = 3_600_000;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Join, Leave, Operation, Points, Reply, Settings};
 
 const HOME: Ip = Ip::V4([10, 0, 0, 1]);

@@ -3,7 +3,7 @@ use test_support::seeds;
 use super::*;
 use crate::base::random::Random;
 use crate::members::Member;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Operation, Settings};
 
 /// A cluster of the members A, B and C, without policies.

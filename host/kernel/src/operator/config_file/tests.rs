@@ -5,9 +5,9 @@ use test_support::seeds;
 use super::*;
 use crate::base::limits::FILE_VERSIONS;
 use crate::base::random::Random;
-use crate::policies::decide::FaultKind;
-use crate::scripts::world::{START_MS, SimulatedRound, World, node};
+use crate::policies::interface::FaultKind;
 use crate::testing::{self, PolicyUpload};
+use crate::transcripts::world::{START_MS, SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Genesis, Restore, Super};
 
 const SETTING: &str = "round.second_ping_bp";

@@ -2,7 +2,7 @@ use alloc::format;
 
 use super::*;
 use crate::members::owner::OwnerAction;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, FeatureLevel, Ip, Operation, Settings};
 
 const HOUR: u64 = 3_600_000;

@@ -1,8 +1,8 @@
 use super::*;
 use crate::members::admission::Terms;
-use crate::policies::decide::Slot;
-use crate::scripts::world::{World, node};
-use crate::signed::tests::id;
+use crate::policies::interface::Slot;
+use crate::signed_requests::tests::id;
+use crate::transcripts::world::{World, node};
 use crate::{AuthMethod, Command, FeatureLevel, Genesis, Operate, Outcome, Restore, RowWrite};
 
 fn add(name: &str, role: OperatorRole, token: &str) -> Operation {

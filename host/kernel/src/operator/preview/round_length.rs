@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::Preview;
 use crate::base::format::{exact_duration, format_duration, format_utc, pluralize};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{RoundId, State};
 
 const DAY_MS: u128 = 86_400_000;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::base::format::format_utc;
 use crate::members::owner::OwnerAction;
-use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{Command, FeatureLevel, Join, Leave, Operation};
 
 /// A cluster that has paid 10 points to each of five members in a round of 10 s.

@@ -1,6 +1,6 @@
 use super::*;
-use crate::policies::decide::Slot;
-use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::policies::interface::Slot;
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{AuthMethod, Command, OperateIf, Outcome, SettingChange, Settings};
 
 fn cluster() -> World {

@@ -117,7 +117,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Compensation, FeatureLevel, Operation, Points, Rejection, Reply, RowWrite, Settings};
 
     /// A cluster with the member A, after round 1.

@@ -91,8 +91,8 @@ mod tests {
     use super::*;
     use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE};
     use crate::points::compensate::content_key;
-    use crate::scripts::world::{SimulatedRound, World};
-    use crate::signed::tests::id;
+    use crate::signed_requests::tests::id;
+    use crate::transcripts::world::{SimulatedRound, World};
     use crate::{Digest, Operation, RowWrite};
 
     fn line(key: u8, points: i64, round: u64) -> Compensation {

@@ -1,4 +1,4 @@
-//! Payouts with real keys. The transcripts in `scripts/payouts` show who is paid.
+//! Payouts with real keys. The transcripts in `transcripts/payouts` show who is paid.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -11,9 +11,9 @@ use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::operator::names::OperatorRole;
 use crate::points::amounts::{Basis, Decimals};
 use crate::points::statement::StatementTree;
-use crate::scripts::world::{SimulatedRound, World, node};
-use crate::signed::ProofError;
-use crate::signed::tests::{id, signed};
+use crate::signed_requests::ProofError;
+use crate::signed_requests::tests::{id, signed};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Settings, Super};
 
 mod books;

@@ -1,6 +1,6 @@
 use super::*;
 use crate::members::owner::{OwnerAction, OwnerRequest};
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Amount, Claim, Command, Compensation, Operation, Points, Reply, RoundId, Settings, Transfer, testing};
 
 const MINUTE: u64 = 60_000;
@@ -50,7 +50,7 @@ fn sign(world: &World, kind: Kind, (sequence, amount): (u64, u64), key: Option<&
             Command::Transfer(Transfer { expires_ms, digest, key, ..transfer })
         }
         Kind::Owner => {
-            let start_ms = Some(crate::scripts::world::START_MS + (10_000 + amount) * MINUTE);
+            let start_ms = Some(crate::transcripts::world::START_MS + (10_000 + amount) * MINUTE);
             let action = OwnerAction::DeclareMaintenance { start_ms, duration_ms: MINUTE };
             let request = testing::owner_request(a, sequence, action, now_ms);
             Command::Owner(Box::new(OwnerRequest { expires_ms, key, ..request }))

@@ -6,9 +6,9 @@ use crate::operator::config_file::FileReading;
 use crate::points::amounts::{Basis, Decimals, Price};
 use crate::points::payout::tests::{close_with, previewed, rate, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
-use crate::policies::decide::FaultKind;
-use crate::scripts::world::{SimulatedRound, World, policy};
-use crate::signed::tests::{id, payload, sign, signed};
+use crate::policies::interface::FaultKind;
+use crate::signed_requests::tests::{id, payload, sign, signed};
+use crate::transcripts::world::{SimulatedRound, World, policy};
 use crate::{Command, Compensation, FeatureLevel, Operate, Operation, Points, SettingChange};
 
 fn list(world: &World, (version, threshold): (u64, u32), keys: &[u8], signers: &[u8]) -> Operation {

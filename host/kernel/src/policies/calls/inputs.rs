@@ -7,11 +7,11 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::policies::decide::{
+use crate::policies::encode_delta;
+use crate::policies::interface::{
     Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,
     check_reward, presence,
 };
-use crate::policies::encode_delta;
 use crate::settlement::guardrails::{check_delta, check_points, plain_delta};
 use crate::{Digest, Mode, Settings};
 

@@ -2,7 +2,7 @@ use std::sync::Mutex;
 
 use super::*;
 use crate::policies::columns::is_extra;
-use crate::policies::decide::{Tariff, flag};
+use crate::policies::interface::{Tariff, flag};
 use crate::policies::{Memory, PolicyRow, inflate_delta};
 use crate::round::fixture::{OPEN, node, partial_from, state};
 use crate::round::merge::merge;

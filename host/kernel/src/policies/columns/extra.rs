@@ -6,7 +6,7 @@ use super::labels::{Groups, LabelColumn};
 use super::table;
 use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
-use crate::policies::decide::{Description, presence};
+use crate::policies::interface::{Description, presence};
 use crate::round::{Presence, Report, rtt_us};
 use crate::{Feature, Seat, State};
 

@@ -5,7 +5,7 @@ use crate::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, RETIREMENT_TYPE};
 use crate::base::limits::{AUTHOR_COUNTERS, AUTHOR_COUNTERS_DROPPED, AUTHOR_DAY_MS};
 use crate::records::author_facts::AuthorFacts;
 use crate::records::usage::{Usage, UsageKey};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 use crate::time::{AdjustTime, ClockOffsets};
 use crate::{FeatureLevel, Genesis, Restore, Standing};
 

@@ -178,7 +178,7 @@ fn a_key_has_one_role() {
     let validator = |node| Validator { node, name: String::new(), address: "a:1".into(), has_connected: false };
     let refused = world.operate("", Operation::AddValidator(validator(member.node))).reply;
     assert_eq!(refused, Err(Rejection::WrongRole));
-    let refused = world.operate("", Operation::AddValidator(validator(crate::scripts::world::node("super")))).reply;
+    let refused = world.operate("", Operation::AddValidator(validator(crate::transcripts::world::node("super")))).reply;
     assert_eq!(refused, Err(Rejection::WrongRole));
 
     let mut join = member;

@@ -14,7 +14,7 @@ use crate::members::{Member, Profile};
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow, points_before, rows_digest};
 use crate::points::statement::Statement;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{ChangeLogEntry, LedgerLine, Meta, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
 
 pub(super) type Compared = Result<(), Box<Difference>>;

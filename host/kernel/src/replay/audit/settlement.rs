@@ -11,8 +11,8 @@ use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
 use crate::legacy::first_merge;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{FaultKind, Policy, Slot};
 use crate::policies::inflate_delta;
+use crate::policies::interface::{FaultKind, Policy, Slot};
 use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, merge};
 use crate::{Answer, Digest, Feature, NodeId, RoundId, Settle, SlotDecision, Standing, State};
 

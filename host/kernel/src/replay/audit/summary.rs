@@ -282,8 +282,8 @@ fn add(sums: &mut BTreeMap<MemberNumber, Points>, member: MemberNumber, points: 
 mod tests {
     use super::*;
     use crate::points::payout::tests::with_address;
-    use crate::scripts::world::{SimulatedRound, World};
-    use crate::signed::tests::id;
+    use crate::signed_requests::tests::id;
+    use crate::transcripts::world::{SimulatedRound, World};
     use crate::{Compensation, testing};
 
     struct Audited {

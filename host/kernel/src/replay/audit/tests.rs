@@ -7,14 +7,14 @@ use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
 use crate::machine::command::*;
 use crate::points::statement::{SealStatement, SignedStatement};
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Fault, FaultKind, presence};
+use crate::policies::interface::{Fault, FaultKind, presence};
 use crate::records::validators::Validator;
 use crate::round::fixture::{key, partial_from, row, sign};
 use crate::round::leader::MergeInput;
 use crate::round::{OpenRound, PartialReport, Report, SeatRow, cause};
-use crate::scripts::world::node;
-use crate::signed::tests::{id, signed};
+use crate::signed_requests::tests::{id, signed};
 use crate::testing::{self, NativePolicy, PolicyUpload};
+use crate::transcripts::world::node;
 use crate::{Genesis, ProtocolVersion, Settings, Signature, Standing};
 
 mod cluster;

@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use alloc::format;
 
 use super::{Auditor, Difference, Policies, Stop};
-use crate::policies::decide::{Fault, Policy};
+use crate::policies::interface::{Fault, Policy};
 use crate::records::review::{POLICY_FAULT, Review, review_checked};
 use crate::records::seal::Seal;
 

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::members::Member;
-use crate::policies::decide::{Fault, Slot};
+use crate::policies::interface::{Fault, Slot};
 use crate::replay::simulation::record;
 use crate::round::Presence;
 use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, RowWrite, Standing, State};

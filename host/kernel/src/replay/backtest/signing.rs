@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::policies::decide::{Fault, FaultKind, Policy};
+use crate::policies::interface::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
 use crate::records::review::{RecordFault, Review, evaluate_batch, verdicts};

@@ -1,9 +1,9 @@
 use super::*;
 use crate::Points;
-use crate::policies::decide::{Policy, Slot, flag};
+use crate::policies::interface::{Policy, Slot, flag};
 use crate::round::{Presence, cause};
-use crate::scripts::world::{SimulatedRound, World, node, policy};
 use crate::testing::NativePolicy;
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
 
 const ROUND_MS: u64 = 10_000;
 const REWARD: &str = "flat:10";

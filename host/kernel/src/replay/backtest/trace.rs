@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::Score;
 use crate::policies::PolicyRow;
-use crate::policies::decide::{Slot, presence};
+use crate::policies::interface::{Slot, presence};
 use crate::replay::simulation::{Decide, NextRound, Rules};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{

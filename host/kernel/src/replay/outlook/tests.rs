@@ -1,9 +1,9 @@
 use super::*;
 use crate::members::owner::maintenance::Window;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
+use crate::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
 use crate::round::cause;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Settings};
 
 /// Counts all misses outside of maintenance in its memory. It warns at 2, suspends at 3 and bans at `ban`.

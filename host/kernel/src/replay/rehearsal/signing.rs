@@ -10,7 +10,7 @@ use core::fmt;
 use crate::State;
 use crate::base::format::pluralize;
 use crate::base::limits::AUTHOR_DAY_MS;
-use crate::policies::decide::{Fault, Policy};
+use crate::policies::interface::{Fault, Policy};
 use crate::records::author_facts::AuthorFacts;
 use crate::records::order::{Batch, Order, SubmittedRecord};
 use crate::records::review::{BatchContext, RecordFault, Review, ReviewedRecord, review_checked};

@@ -4,12 +4,12 @@ use super::*;
 use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};
 use crate::policies::ShadowRun;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{FaultKind, Policy};
+use crate::policies::interface::{FaultKind, Policy};
 use crate::replay::worst::Side;
 use crate::round::{Presence, cause};
-use crate::scripts::world::{SimulatedRound, World, policy};
-use crate::signed::tests::{id, signed};
+use crate::signed_requests::tests::{id, signed};
 use crate::testing::{self, NativePolicy};
+use crate::transcripts::world::{SimulatedRound, World, policy};
 use crate::{Leave, SettingChange, Settings};
 
 /// The member whose name is this letter. It has a real key, because a shadow verifies signed requests.

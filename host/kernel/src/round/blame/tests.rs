@@ -5,7 +5,7 @@ use crate::checks::tests::{NOT_FOUND, OFFSET, PASSED, checked, measured, service
 use crate::round::facts::{Condition, RoundFacts};
 use crate::round::merge::merge;
 use crate::round::{Indexed, PartialReport};
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Leave, Operation};
 
 fn cluster(members: &str) -> World {

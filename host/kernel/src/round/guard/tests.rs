@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use test_support::seeds;
 
 use super::*;
-use crate::policies::decide::presence;
+use crate::policies::interface::presence;
 use crate::round::fixture::{OPEN, merge_at_each_level, node, partial_from, state};
 use crate::round::{Indexed, PartialReport};
 

@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 
 use super::LastBan;
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{ChangeSubject, ClusterEvent, Command, Operation, Rejection, Reply, RowWrite, Settings};
 
 const NAMES: [&str; 3] = ["A", "B", "C"];

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 
 use super::*;
 use crate::members::QueueState;
-use crate::scripts::world::{SimulatedRound, World, name, node, policy};
+use crate::transcripts::world::{SimulatedRound, World, name, node, policy};
 use crate::{Command, Leave, Operation, RowWrite, Settings};
 
 /// Longer than the period of the limit.

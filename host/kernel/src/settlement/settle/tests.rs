@@ -1,8 +1,8 @@
 use super::*;
-use crate::policies::decide::Tariff;
 use crate::policies::encode_delta;
+use crate::policies::interface::Tariff;
 use crate::round::{Indexed, Presence, cause};
-use crate::scripts::world::{SimulatedRound, World, node};
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{BanColumns, Command, Operation, RewardColumns, RowWrite, Seat, Settings, Standing};
 
 fn cluster() -> World {

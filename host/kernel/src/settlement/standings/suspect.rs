@@ -9,7 +9,7 @@
 use alloc::collections::BTreeSet;
 
 use crate::members::Member;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::round::{Presence, Report};
 use crate::settlement::answers::apply_memory_change;
 use crate::settlement::guardrails::Ruling;
@@ -94,9 +94,9 @@ fn is_worse(requested: Option<Standing>, current: Standing) -> bool {
 mod tests {
     use super::*;
     use crate::policies::calls::DecisionInputs;
-    use crate::policies::decide::presence;
+    use crate::policies::interface::presence;
     use crate::round::cause;
-    use crate::scripts::world::{SimulatedRound, World, node};
+    use crate::transcripts::world::{SimulatedRound, World, node};
     use crate::{Command, Settings};
 
     #[test]

@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::scripts::world::{World, node};
+use crate::transcripts::world::{World, node};
 use crate::{Command, Operate, Operation, Settings, Super, testing};
 
 const UNKNOWN: Result<Reply, Rejection> = Err(Rejection::Permit(PermitError::Unknown));

@@ -267,7 +267,7 @@ mod tests {
     use super::*;
     use crate::points::payout::tests::{close, with_address};
     use crate::records::validators::{Validator, ValidatorConnected};
-    use crate::scripts::world::{World, node};
+    use crate::transcripts::world::{World, node};
     use crate::{Command, FeatureLevel, Genesis, LogIndex, Operation, RaiseLevel, Settings, UpdateSupers};
 
     /// A cluster with the validator V, after some rounds.

@@ -15,7 +15,7 @@ use crate::members::admission::{AdmissionError, KeyStatus};
 use crate::members::owner::OwnerData;
 use crate::members::{Hot, Member, Profile};
 use crate::points::ledger::Wallet;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Digest, Meta, NodeId, SettingChange, State};
 
 struct Comparison<'a> {

@@ -17,10 +17,10 @@ use minicbor::{Decode, Encode};
 use super::recovery::Recovery;
 use super::report::{Difference, Subject};
 use crate::base::limits::BLOCK_MEMBERS;
-use crate::policies::decide::Slot;
-use crate::policies::handover::KEPT_MEMORIES;
-use crate::policies::layout::Layout;
-use crate::policies::memories::{LastUpdate, PresentRow, SavedRow};
+use crate::policies::interface::Slot;
+use crate::policies::memory::handover::KEPT_MEMORIES;
+use crate::policies::memory::layout::Layout;
+use crate::policies::memory::memories::{LastUpdate, PresentRow, SavedRow};
 use crate::policies::{IncomingMemory, Memory, MemoryPlace, SlotState, Switch};
 use crate::{Effects, Feature, RoundId, RowWrite, State};
 

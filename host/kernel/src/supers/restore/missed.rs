@@ -144,9 +144,9 @@ impl fmt::Display for Missed {
 mod tests {
     use super::*;
     use crate::points::payout::tests::{close, with_address};
-    use crate::scripts::world::{World, node};
-    use crate::signed::tests::id;
+    use crate::signed_requests::tests::id;
     use crate::testing;
+    use crate::transcripts::world::{World, node};
 
     fn restored(backup: &World, genesis: u8, files: Option<&World>) -> World {
         let mut world = backup.clone();

@@ -3,7 +3,7 @@ use alloc::vec;
 use super::*;
 use crate::members::Absence;
 use crate::round::{OpenRound, SeatReport, fact};
-use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{Command, NodeId, Outcome, Settings, testing};
 
 fn cluster() -> World {

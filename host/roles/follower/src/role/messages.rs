@@ -181,7 +181,7 @@ fn or_none(reason: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::decide::Slot;
+    use kernel::policies::interface::Slot;
     use kernel::round::Presence;
     use kernel::{Digest, MemberStatus, NodeId, Points, RoundId};
 

@@ -9,7 +9,7 @@ use follower::role::*;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::{ClusterId, Digest, Genesis, LogIndex, MemberStatus, NodeId, Points, ProtocolVersion, RoundId, Standing};
 use net::cluster_time::system_time_ms;

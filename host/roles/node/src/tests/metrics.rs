@@ -7,7 +7,7 @@ use follower::metrics::FollowerMetrics;
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, RejectionInfo};
 use kernel::members::HelloRejection;
-use kernel::policies::decide::{FaultKind, Slot};
+use kernel::policies::interface::{FaultKind, Slot};
 use kernel::round::cause;
 use kernel::{RoundId, Standing};
 use raft::Member;

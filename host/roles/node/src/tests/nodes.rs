@@ -8,7 +8,7 @@ use api::events::EventKind;
 use config::{Component, Config, ConfigProblem, PeerAddress, PolicySource, Role, SourceLocation};
 use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::testing::PolicyUpload;
 use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, State};
 use local::tasks::infallible;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use api::view::{MemberChecks, name_of};
 use kernel::checks::report::CheckReport;
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, Observation, RoundFacts};

@@ -6,7 +6,7 @@ use api::request::{ActivateBody, Reason};
 use api::view::{EffectiveFrom, ReplicaView, replicas, to_json};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, Operation, Reply, RoundId};
 use rest::input::JsonBody;
 use serde::Serialize;

@@ -9,7 +9,7 @@ use api::problem::{Code, Problem};
 use api::view::non_empty;
 use axum::extract::State;
 use kernel::checks::report::CheckCounts;
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::{Digest, Move, MoveCause, RoundId, RoundRecord};
 use parking_lot::Mutex;
 use rest::input::QueryParams;

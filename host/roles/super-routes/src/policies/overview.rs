@@ -8,7 +8,7 @@ use api::problem::Problem;
 use api::view::{MoveView, name_of, non_empty, points_of};
 use axum::extract::State;
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Move, NodeId, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;

@@ -6,7 +6,7 @@ use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::Operation;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use rest::input::JsonBody;
 
 use crate::App;

@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use kernel::State as Cluster;
 use kernel::base::format::hex;
 use kernel::policies::calls::{DecisionInputs, Inputs};
-use kernel::policies::decide::{Fault, Slot};
+use kernel::policies::interface::{Fault, Slot};
 use kernel::policies::{PolicyRow, inflate_delta};
 use kernel::{Answer, Digest, NodeId, RoundId, Settle, SlotRecord};
 use rest::access::Caller;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use api::problem::{Code, Problem};
 use api::view::{Conditions, HistoryLinks, NodeCounts};
 use axum::extract::State;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{MemberNumber, NodeId, RoundId, RoundRecord};

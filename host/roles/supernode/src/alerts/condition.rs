@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::view::{Alert, AlertCode};
 use kernel::history_reach::Reach;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::time::clock::OwnClock;
 use kernel::{FeatureLevel, NodeId, RoundId};
 use notify::delivery::HookState;

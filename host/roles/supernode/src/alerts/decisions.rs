@@ -5,7 +5,7 @@
 
 use api::view::{Alert, AlertCode, FailureView, shares_silence};
 use kernel::base::format::pluralize;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::cause;
 use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, State};
@@ -198,7 +198,7 @@ mod tests {
     use kernel::members::QueueState;
     use kernel::members::facts::LastSeen;
     use kernel::policies::PolicyFailure;
-    use kernel::policies::decide::FaultKind;
+    use kernel::policies::interface::FaultKind;
     use kernel::round::facts::RoundFacts;
     use kernel::testing::{self, PolicyUpload};
     use kernel::{Command, LogIndex, RoundId, Seat, Settings, Unready};

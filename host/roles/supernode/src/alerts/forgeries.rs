@@ -3,7 +3,7 @@
 use api::text::format_utc;
 use api::view::{Alert, AlertCode};
 use kernel::base::format::pluralize;
-use kernel::signed::forgery::Forgery;
+use kernel::signed_requests::forgery::Forgery;
 use kernel::{NodeId, State};
 
 /// A super of the group, and its recent forgeries.

@@ -1,6 +1,6 @@
 //! The series behind the alerts of a super.
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::time::clock::OwnClock;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};

@@ -20,7 +20,7 @@ use kernel::records::order::Batch;
 use kernel::records::record_set::RecordSet;
 use kernel::records::validators::Validator;
 use kernel::round::link::{Doubts, Path, PathState};
-use kernel::signed::forgery::Forgery;
+use kernel::signed_requests::forgery::Forgery;
 use kernel::supers::restore::report::RestoreReport;
 use kernel::time::Jump;
 use kernel::time::clock::{Clock, StateTime};
@@ -405,7 +405,7 @@ impl Scene {
 
     /// The policy of the file compiles for more than half a minute after each start.
     fn file_alerts(&self) -> FileAlerts {
-        let description = kernel::policies::decide::Description::default();
+        let description = kernel::policies::interface::Description::default();
         let policy = testing::PolicyUpload::new(Slot::Ban, b"edited", description).digest();
         let waiting = |obstacle| Some(ProposalResult::Waiting(Waiting { slot: Slot::Ban, policy, obstacle }));
         let of_result = |result| FileAlerts::of_edit(&self.cluster.state, Some(b"edited"), result);

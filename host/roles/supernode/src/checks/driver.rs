@@ -14,7 +14,7 @@ use kernel::checks::result::{HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host};
 use kernel::checks::visit::{Conclusion, Visit, conclude};
 use kernel::checks::walk::{Control, DueCheck, TOLERATED_LAG_DIVISOR};
-use kernel::policies::decide::Fault;
+use kernel::policies::interface::Fault;
 use kernel::round::link::AttemptId;
 use probe::{Prober, Timing};
 use prometheus_client::metrics::gauge::Gauge;

@@ -13,7 +13,7 @@ use kernel::checks::filter::Filter;
 use kernel::checks::report::PartialChecks;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::CheckWalk;
-use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::round::OpenRound;
 use kernel::round::link::Doubts;
 use kernel::round::observer::RoundChecks;

@@ -12,7 +12,7 @@ use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::members::Member;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::round::blame::ExcuseKind;
 use kernel::{LogIndex, RoundId, Seat, State};
 use prometheus_client::metrics::family::Family;

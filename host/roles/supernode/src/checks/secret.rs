@@ -48,7 +48,7 @@ impl Checker {
 mod tests {
     use std::sync::Arc;
 
-    use kernel::policies::decide::Slot;
+    use kernel::policies::interface::Slot;
     use kernel::{AuthMethod, FeatureLevel, Settings, testing};
     use local::tasks::Tasks;
     use net::keys::NodeKey;

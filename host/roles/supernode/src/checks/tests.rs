@@ -11,7 +11,7 @@ use kernel::checks::report::PartialChecks;
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::checks::service::Service;
 use kernel::checks::walk::CheckPlan;
-use kernel::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
+use kernel::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
 use kernel::{Command, Join, Settings};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;

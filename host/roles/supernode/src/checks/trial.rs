@@ -9,7 +9,7 @@ use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
 use kernel::checks::visit::Conclusion;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
 use policy::Admitted;

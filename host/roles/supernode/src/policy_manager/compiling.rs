@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kernel::policies::SlotRow;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, Seat, State, Unready};
 use local::retry::doubled;

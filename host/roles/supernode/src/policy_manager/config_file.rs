@@ -11,7 +11,7 @@ use std::time::Instant;
 use api::text::{set_command, stage_command};
 use config::{Component, Config, PolicySource, builtin};
 use kernel::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, State};
 use parking_lot::MutexGuard;
 use server::NotLoaded;

@@ -222,7 +222,7 @@ mod tests {
 
     use config::{Component, PolicySource};
     use kernel::operator::config_file::{FileEntry, FileReading};
-    use kernel::policies::decide::Slot;
+    use kernel::policies::interface::Slot;
     use kernel::{AuthMethod, LogIndex, Operation, testing};
 
     use super::super::config_file::FilePolicy;

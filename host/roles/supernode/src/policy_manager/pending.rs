@@ -7,7 +7,7 @@ use config::PolicySource;
 use futures_util::FutureExt as _;
 use kernel::operator::config_file::{FileKey, FileValue};
 use kernel::policies::Switch;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{AuthMethod, Digest, Operation, Rejection, Reply, RoundId, State};
 use parking_lot::Mutex;
 use policy::{Findings, compiles_quickly};

@@ -2,7 +2,7 @@
 
 use api::view::{Alert, AlertCode};
 use kernel::policies::approval::ApprovalError;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, Rejection, State};
 
 /// A policy that the cluster does not accept yet.

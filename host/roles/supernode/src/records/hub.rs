@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use api::directory::same_cluster;
 use api::view::LOST_HISTORY_HINT;
 pub(crate) use disk::DiskReport;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};

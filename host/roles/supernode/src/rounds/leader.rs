@@ -28,7 +28,7 @@ use std::time::Instant;
 use compiler::policy_log::log;
 use kernel::machine::divergence::Comparison;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
 use kernel::round::SignedPartialReport;
 use kernel::round::leader::{LeaderRounds, LeaderStep, MergeInput};
 use kernel::round::merge::PartialError;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::text::capture_hint;
 use api::view::{cause_names, name_of};
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::fee::RecordFee;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State};
 use rest::bus::Events;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::bail;
 use config::Config;
 use kernel::State;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use local::tasks::Tasks;
 use rest::Context;
 use rest::bus::Events;

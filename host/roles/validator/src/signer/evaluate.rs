@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use api::header;
 use api::view::LOST_HISTORY_HINT;
 use compiler::policy_log::log;
-use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::records::certificate::leaves;
 use kernel::records::order::{Batch, BatchContents};
 use kernel::records::review::{Review, evaluate_batch, verdicts};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kernel::Digest;
-use kernel::policies::decide::LogLine;
+use kernel::policies::interface::LogLine;
 use kernel::records::review::{EvaluatedBatch, POLICY_FAULT_REASON};
 
 const PERIOD: Duration = Duration::from_secs(60);
@@ -76,7 +76,7 @@ impl LogLimiter {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::decide::{Fault, FaultKind};
+    use kernel::policies::interface::{Fault, FaultKind};
     use kernel::records::review::{POLICY_FAULT, RecordFault};
 
     use super::*;

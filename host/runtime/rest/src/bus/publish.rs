@@ -7,7 +7,7 @@ use api::events::{
 use api::kinds::RecordEventKind;
 use api::text::capture_hint;
 use api::view;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::order::Batch;
 use kernel::replay::shadow::RoundDifference;
 use kernel::{

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::policies::MemoryPlace;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::records::usage::UsageKey;
 use kernel::{ClusterId, Command, Digest, Entry, Feature, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
 use redb::WriteTransaction;

@@ -4,14 +4,14 @@ use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use kernel::base::envelope::{ATTESTATION_TYPE, CLAIM_TYPE, TRANSFER_TYPE, pae};
-use kernel::policies::decide::{Description, Slot, Tariff};
+use kernel::policies::interface::{Description, Slot, Tariff};
 use kernel::records::certificate::Attestation;
 use kernel::records::order::{Order, SubmittedRecord};
 use kernel::records::record::Forward;
 use kernel::records::seal::Seal;
 use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
 use kernel::round::{GuardResult, OpenRound, PartialReport, Presence, Report, SeatReport, SignedPartialReport};
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
     Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, ClusterId, Command, Compensation, CreateCluster, Digest,

@@ -8,7 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::Files;

@@ -12,7 +12,7 @@ use std::{fs, io};
 
 use kernel::Digest;
 use kernel::base::plain;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::{fmt, fs, io};
 
 use kernel::base::plain;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::Deserialize;
 

@@ -4,10 +4,10 @@
 use kernel::base::format::hex;
 use kernel::policies::calls::Inputs;
 use kernel::policies::columns::{Extra, Groups, Observed};
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };
-use kernel::policies::schema::MemorySchema;
+use kernel::policies::memory::schema::MemorySchema;
 use kernel::round::fact;
 use kernel::{Digest, Settings, Standing};
 use policy::samples::NOW_MS;

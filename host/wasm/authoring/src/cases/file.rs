@@ -231,7 +231,7 @@ pub(super) struct Expect {
     pub(super) fault: Option<String>,
 }
 
-/// The expected [`Tariff`](kernel::policies::decide::Tariff) of a reward policy.
+/// The expected [`Tariff`](kernel::policies::interface::Tariff) of a reward policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TariffKeys {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
-use kernel::policies::decide::{Fault, LogLine, Policy};
+use kernel::policies::interface::{Fault, LogLine, Policy};
 use kernel::records::author_facts::AuthorFacts;
 use kernel::records::certificate::Verdict;
 use kernel::records::review::{BatchContext, Review, ReviewedRecord, evaluate_batch, verdicts};

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kernel::base::format::hex;
 use kernel::checks::exchange::{self, BATCH_BYTES, BATCH_CHECKS, REPLY_BYTES, Reply, Request, Seed, Transport};
 use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::decide::{Fault, LogLine, Policy};
+use kernel::policies::interface::{Fault, LogLine, Policy};
 use policy::samples::{self, NOW_MS, ROUND_TRIP_US};
 use serde::Deserialize;
 

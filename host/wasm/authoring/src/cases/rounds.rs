@@ -2,7 +2,7 @@
 
 use kernel::checks::CheckMode;
 use kernel::members::owner::key::OwnerKey;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::{Digest, NodeId, Points, Settings, State};
 use policy::Admitted;
 

@@ -8,7 +8,7 @@ use kernel::checks::result::{CheckOutcome, Verdict};
 use kernel::members::QueueState;
 use kernel::members::owner::maintenance::Window;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 use kernel::{
     AuthMethod, Chunk, ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,

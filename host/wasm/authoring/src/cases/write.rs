@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use kernel::base::format::hex;
 use kernel::base::plain;
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{FaultKind, Judgement, Reward, flag, presence};
+use kernel::policies::interface::{FaultKind, Judgement, Reward, flag, presence};
 use kernel::round::fact;
 use kernel::{Settings, Standing};
 use serde_json::Value as Json;

@@ -1,4 +1,4 @@
-use kernel::policies::decide::{Call, Description, Evaluation, FaultKind, Judgement, Reward, sample};
+use kernel::policies::interface::{Call, Description, Evaluation, FaultKind, Judgement, Reward, sample};
 
 use super::*;
 use crate::cases::cases;

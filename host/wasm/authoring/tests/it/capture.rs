@@ -4,7 +4,7 @@
 use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
 use kernel::Settings;
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{Policy, Slot, sample};
+use kernel::policies::interface::{Policy, Slot, sample};
 use policy::{Environment, Purpose, admit, prepare};
 
 use crate::guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};

@@ -1,7 +1,7 @@
 //! The log lines that a case shows.
 
 use authoring::cases;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use crate::guests::{Guest, engine, logging_guest};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use authoring::measure;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use crate::guests::{Guest, valid_guest};
 

@@ -1,7 +1,7 @@
 //! Cases for a check that fails on one reply.
 
 use authoring::cases;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use crate::checker::{Checker, TRAP_ON_THREE_BYTES};
 use crate::guests::engine;

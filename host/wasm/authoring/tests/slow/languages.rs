@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use authoring::{BuildError, BuildOptions, Language, build, project};
-use kernel::policies::decide::{Description, Policy as _, Slot};
+use kernel::policies::interface::{Description, Policy as _, Slot};
 use kernel::records::review::{Review, ReviewedRecord};
 use policy::Admitted;
 use proptest::prelude::*;

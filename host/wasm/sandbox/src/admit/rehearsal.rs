@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use kernel::base::format::{format_duration, pluralize};
 use kernel::policies::calls::Inputs;
-use kernel::policies::decide::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
+use kernel::policies::interface::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
 use kernel::{Digest, Settings, Standing};
 
@@ -275,7 +275,7 @@ impl fmt::Display for RehearsalFault {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::decide::{Call, Description, Evaluation, Judgement, Reward};
+    use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Reward};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use kernel::Digest;
 use kernel::checks::exchange::{self, Reply, Request, Seed, Transport};
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Call, Column, Description, Evaluation, Fault, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
     presence, sample,
 };

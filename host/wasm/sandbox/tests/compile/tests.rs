@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::{Admitted, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 use test_support::seeds;
 

@@ -1,5 +1,5 @@
 use kernel::Digest;
-use kernel::policies::decide::{LimitSettings, Policy as _, Slot};
+use kernel::policies::interface::{LimitSettings, Policy as _, Slot};
 use policy::{CHECKS, Environment, Findings, Purpose, admit, inspect, prepare};
 use test_support::seeds;
 
@@ -122,7 +122,7 @@ fn an_import_of_wasi_is_admitted_and_the_wall_clock_was_a_fault_that_names_it() 
 
     guest.before = "(call $now (i32.const 256))".into();
     assert!(guest.admit().unwrap().description.answers_clock);
-    let earlier = kernel::policies::decide::WasiAnswers::Runtime;
+    let earlier = kernel::policies::interface::WasiAnswers::Runtime;
     assert_rejected(
         policy::admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &crate::guests::limits(), earlier),
         "self-test",

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use policy::{Admitted, Cache, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 
 use crate::guests::{BAN_STRIKES, judge, limits};

@@ -1,7 +1,7 @@
 //! The shipped checks: their components return the same results as their native builds, within the default limits.
 
 use kernel::checks::exchange::{self, BATCH_BYTES, REPLY_BYTES, Reply, Transport};
-use kernel::policies::decide::{FaultKind, LimitSettings, Slot};
+use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
 use policy::inspect;
 
 use crate::guests::{admitted, engine, limits};

@@ -3,7 +3,7 @@
 //!
 //! Never rebuild the files in `tests/fixtures`: a release that rejects one of them breaks its users' policies.
 
-use kernel::policies::decide::{Call, Column, Members, Policy as _, RoundInput, Slot};
+use kernel::policies::interface::{Call, Column, Members, Policy as _, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use kernel::{Digest, NodeId};
 use policy::{PreparedPolicy, admit, inspect};

@@ -1,7 +1,7 @@
 //! Default policies: component and native build return the same results over random rounds and configs.
 
 use kernel::Digest;
-use kernel::policies::decide::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
+use kernel::policies::interface::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
 use proptest::prelude::*;
 use test_support::seeds;
 

@@ -5,7 +5,7 @@
 
 use std::sync::OnceLock;
 
-use kernel::policies::decide::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
+use kernel::policies::interface::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
 use policy::{Admitted, Engine, Findings, admit};
 use wit_component::{ComponentEncoder, StringEncoding};
 use wit_parser::Resolve;

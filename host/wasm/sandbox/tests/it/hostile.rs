@@ -1,4 +1,4 @@
-use kernel::policies::decide::{Call, Fault, FaultKind, LimitSettings, Policy, Slot, sample};
+use kernel::policies::interface::{Call, Fault, FaultKind, LimitSettings, Policy, Slot, sample};
 use policy::{PreparedPolicy, admit};
 
 use crate::guests::{BAN_STRIKES, Guest, engine, judge, logging_guest, valid_guest};
@@ -11,7 +11,7 @@ fn misbehaving_later(mut guest: Guest) -> PreparedPolicy {
     guest.admit().unwrap_or_else(|findings| panic!("{findings}")).policy
 }
 
-fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::decide::Judgement, Fault> {
+fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::interface::Judgement, Fault> {
     let (mut round, mut members, _) = sample(policy.description());
     round.population = 3;
     for column in [&mut members.presence, &mut members.standing] {
@@ -28,7 +28,7 @@ fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::decide::Judg
 
     let run = policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &[] });
     run.result.and_then(|judgement| {
-        kernel::policies::decide::check_judgement(&judgement, 3, policy.description()).map(|()| judgement)
+        kernel::policies::interface::check_judgement(&judgement, 3, policy.description()).map(|()| judgement)
     })
 }
 

@@ -2,7 +2,7 @@
 
 use kernel::checks::exchange::{self, BATCH_CHECKS, REQUEST_BYTES, Reply};
 use kernel::checks::result::{CheckOutcome, HostReason};
-use kernel::policies::decide::{FaultKind, Policy as _, Slot};
+use kernel::policies::interface::{FaultKind, Policy as _, Slot};
 use policy::admit;
 
 use crate::checker::{Checker, TRAP_ON_THREE_BYTES};
@@ -84,7 +84,7 @@ fn only_the_reply_that_causes_a_trap_is_void() {
 fn a_full_batch_of_the_largest_requests_fits_the_lowest_output_limit() {
     let each_seed = "(call $list (i32.add (local.get $at) (i32.const 24)) (i32.const 0) (i32.const 4096))";
     let check = Checker { each_seed, ..Checker::default() }.admit().unwrap().policy;
-    let check = check.with_limits(kernel::policies::decide::LimitSettings { output_base_bytes: 65_536, ..limits() });
+    let check = check.with_limits(kernel::policies::interface::LimitSettings { output_base_bytes: 65_536, ..limits() });
     let requests = exchange::prepare(&check, "{}", 0, &[[0; 32]; BATCH_CHECKS]).result.unwrap();
     assert!(requests.iter().all(|request| request.body.len() == REQUEST_BYTES));
     exchange::grade(&check, "{}", &vec![Reply::default(); BATCH_CHECKS]).result.unwrap();

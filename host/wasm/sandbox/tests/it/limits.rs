@@ -1,7 +1,7 @@
 //! Limits grow with the population, and the members' memory is passed on unchanged.
 
 use kernel::Digest;
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot,
 };
 use policy::{PreparedPolicy, admit};

@@ -1,6 +1,6 @@
 //! The loader: the limits of each purpose, and the status of its policies.
 
-use kernel::policies::decide::{Fault, FaultKind, LimitSettings, Slot};
+use kernel::policies::interface::{Fault, FaultKind, LimitSettings, Slot};
 use kernel::{Answer, Digest, Settings, SlotDecision};
 use policy::{Environment, LoadError, LoadStatus, Loader, Purpose};
 

@@ -1,7 +1,7 @@
 //! A policy built with the SDK that misbehaves as configured (`tests/misbehave`). Tests the panic hook, function names
 //! in traps, and memory in a real component.
 
-use kernel::policies::decide::{FaultKind, LimitSettings, Slot};
+use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
 use policy::{Admitted, Findings, admit};
 
 use crate::guests::{engine, judge};

@@ -2,7 +2,7 @@
 
 use kernel::checks::exchange::{Reply, Request, Seed};
 use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::decide::{Call, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::policies::interface::{Call, Judgement, Members, Reward, RoundInput, Tariff};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use pingward_sdk::check::{Check, export as check};
 use pingward_sdk::{BanPolicy, RewardPolicy, SigningPolicy, export, types};

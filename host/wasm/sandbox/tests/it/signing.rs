@@ -1,6 +1,6 @@
 //! Signing policies: additional admission checks, limits, and the results of the default policy.
 
-use kernel::policies::decide::{Call, FaultKind, LimitSettings, Policy, Slot, sample};
+use kernel::policies::interface::{Call, FaultKind, LimitSettings, Policy, Slot, sample};
 use kernel::records::review::{self, BatchContext, POLICY_FAULT, Review, ReviewedRecord};
 use policy::{Admitted, Findings, PreparedPolicy, admit, inspect};
 use proptest::prelude::*;

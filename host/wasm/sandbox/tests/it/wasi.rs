@@ -1,7 +1,7 @@
 //! The constant answers of WASI, their limits, and policies that get none.
 
-use kernel::policies::decide::WasiAnswers;
-use kernel::policies::decide::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
+use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
 use kernel::{Digest, Feature};
 use policy::{Environment, Loader, PreparedPolicy, Purpose, admit_for_cluster, prepare};
 

@@ -1,6 +1,6 @@
 //! Cookbook policies, first half: component and native build return the same results over random rounds with memory.
 
-use kernel::policies::decide::{Call, Policy, Slot};
+use kernel::policies::interface::{Call, Policy, Slot};
 use pingward_sdk::{BanPolicy, RewardPolicy};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;

@@ -1,7 +1,7 @@
 //! Cookbook policies, second half: component and native build return the same results over random rounds with memory.
 
 use kernel::Digest;
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
 };
 use proptest::prelude::*;

@@ -1,6 +1,6 @@
 //! The cookbook's check, and its policies that read the results of checks: components and native builds agree.
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use proptest::prelude::*;
 
 use crate::random_replies::compare_with_native;

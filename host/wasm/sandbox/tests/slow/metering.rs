@@ -1,6 +1,6 @@
 //! A hostile guest that must be large to have an effect.
 
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::interface::{LimitSettings, Slot};
 use policy::admit;
 
 use crate::guests::{Guest, engine, judge, valid_guest};

@@ -1,7 +1,7 @@
 //! Runs a component and a native policy over the same random rounds, and compares their results.
 
 use kernel::Digest;
-use kernel::policies::decide::{
+use kernel::policies::interface::{
     Call, Column, Description, LimitSettings, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
 };
 use pingward_sdk::{BanPolicy, RewardPolicy};

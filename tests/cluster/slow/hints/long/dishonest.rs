@@ -5,7 +5,7 @@ use cluster::kit::{
     Site, last_round, replace_super, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
 };
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::{Policy, Slot};
+use kernel::policies::interface::{Policy, Slot};
 use kernel::round::{OpenRound, merge};
 use kernel::{Answer, Command, NodeId, Points, Rejection, Reply, RowWrite, testing};
 use store::{Disk, Store};

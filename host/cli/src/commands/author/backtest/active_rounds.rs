@@ -6,7 +6,7 @@ use commands::failure::Failure;
 use commands::text::note;
 use kernel::RoundId;
 use kernel::policies::NEUTRAL;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::dry_run;
 
 use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};

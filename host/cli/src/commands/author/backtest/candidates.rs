@@ -10,7 +10,7 @@ use commands::options::values::require_round_slot;
 use config::builtin;
 use kernel::policies::PolicyRow;
 use kernel::policies::columns::{Extra, Observed};
-use kernel::policies::decide::{LimitSettings, Slot};
+use kernel::policies::interface::{LimitSettings, Slot};
 use kernel::{Digest, RoundId, Settings, State};
 use parking_lot::Mutex;
 use policy::{Environment, Loader, PreparedPolicy, Purpose};

@@ -7,7 +7,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::policies::PolicyRow;
 use kernel::policies::Switch;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::backtest::{Run, Score};
 use kernel::replay::simulation::Rules;
 use serde_json::Value;

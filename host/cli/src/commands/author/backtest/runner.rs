@@ -9,7 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use commands::failure::Failure;
-use kernel::policies::decide::{Fault, Policy, Slot};
+use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Run, Step};
 use kernel::{Command, State};
 use parking_lot::Mutex;

@@ -16,7 +16,7 @@ use commands::text::{field, note, pluralize, sentences};
 use http::Method;
 use kernel::checks::CheckMode;
 use kernel::policies::IncomingMemory;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
 
 use super::approve::{signers_line, with_approve_hint};

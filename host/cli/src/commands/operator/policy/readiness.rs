@@ -9,7 +9,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{name_or_key, note, pluralize};
 use kernel::base::limits::STAGE_S;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 use super::status::policies_of_slot;
 

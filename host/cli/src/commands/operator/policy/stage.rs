@@ -17,7 +17,7 @@ use commands::options::values::{require_round_slot, slot};
 use commands::text::{field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::replay::dry_run::FEW_ROUNDS;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use api::view::{ChangeView, Changes, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::RoundId;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 
 /// Most pages of the change log that are read.
 const MAX_PAGES: usize = 100;

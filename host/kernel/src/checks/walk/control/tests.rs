@@ -6,7 +6,7 @@ use crate::checks::tests::{PASSED, V4, V6, checked};
 use crate::checks::walk::CheckWalk;
 use crate::round::PartialReport;
 use crate::round::blame::ExcuseKind;
-use crate::scripts::world::{World, node};
+use crate::transcripts::world::{World, node};
 use crate::{FeatureLevel, Operation};
 
 /// The report of a walk with a letter per member: it `p`asses, is `d`ead, or is checked during a `c`ut of the super.

@@ -1,5 +1,5 @@
 use super::*;
-use crate::scripts::world::{World, node, policy};
+use crate::transcripts::world::{World, node, policy};
 use crate::{Command, FeatureLevel, Operation, RowWrite, Settings};
 
 fn cluster(level: FeatureLevel) -> World {

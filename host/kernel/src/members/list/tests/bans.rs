@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::FeatureLevel;
-use crate::scripts::world::policy;
+use crate::transcripts::world::policy;
 
 /// The ban of `a` for six rounds has just begun. The policy keeps its misses, so it asks for the ban in every round.
 fn banned(level: FeatureLevel) -> World {

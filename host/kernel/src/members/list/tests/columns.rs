@@ -3,7 +3,7 @@
 use super::*;
 use crate::checks::result::CheckResult;
 use crate::round::merge::merge;
-use crate::scripts::world::policy;
+use crate::transcripts::world::policy;
 use crate::{Digest, RowWrite};
 
 /// The state with a reward policy that requests one column.

@@ -1,9 +1,9 @@
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_TYPE, OWNER_TYPE, RETIREMENT_TYPE};
 use crate::members::admission::{AdmissionError, Terms};
-use crate::policies::decide::Slot;
-use crate::scripts::world::{SimulatedRound, World};
-use crate::signed::tests::{id, signed};
+use crate::policies::interface::Slot;
+use crate::signed_requests::tests::{id, signed};
+use crate::transcripts::world::{SimulatedRound, World};
 use crate::{Command, Operation, Reply, Standing};
 
 const OWNER: u8 = 50;

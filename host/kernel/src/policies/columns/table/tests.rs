@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
-use crate::policies::decide::Description;
+use crate::policies::interface::Description;
 
 /// The name and feature level of each column. Supers of several releases must agree on them, so no line may change.
 const PINNED: &[(&str, u32)] = &[

@@ -9,11 +9,11 @@ use crate::members::Member;
 use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
 use crate::policies::PolicyRow;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::replay::backtest::{Run, Score, Step};
 use crate::replay::shadow::Shadow;
 use crate::replay::simulation::Rules;
-use crate::scripts::world::{World, policy};
+use crate::transcripts::world::{World, policy};
 
 fn listed(name: &str) -> NodeId {
     key_of("mirrors", name)

@@ -5,7 +5,7 @@ use crate::points::address::PayoutAddress;
 use crate::points::payout::tests::{close, close_with, rate, return_rows, with_address};
 use crate::points::payout::{Payout, PayoutRequest, PayoutRow};
 use crate::replay::audit::{Auditor, Stop};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 
 #[test]
 fn an_audit_finds_every_change_of_a_stored_payout() {

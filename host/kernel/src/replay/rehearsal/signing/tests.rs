@@ -4,7 +4,7 @@ use alloc::vec;
 
 use super::*;
 use crate::Settings;
-use crate::policies::decide::{Description, FaultKind};
+use crate::policies::interface::{Description, FaultKind};
 use crate::records::review::tests::Picky;
 use crate::records::tests::{key, order, seal, submitted, world};
 

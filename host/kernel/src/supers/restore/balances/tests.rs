@@ -7,8 +7,8 @@ use crate::base::envelope::{CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::base::random::Random;
 use crate::points::payout::tests::{close, close_with, return_rows, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
-use crate::scripts::world::{World, node};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
+use crate::transcripts::world::{World, node};
 use crate::{
     Command, Compensation, Digest, FeatureLevel, Genesis, Operation, Restore, RoundId, SettingChange, Settings, Super,
 };

@@ -1,6 +1,6 @@
 use super::*;
-use crate::scripts::world::{World, node};
 use crate::testing::PolicyUpload;
+use crate::transcripts::world::{World, node};
 use crate::{Command, FeatureLevel, Operation, Settings};
 
 /// A cluster whose member A has answered in three rounds.

@@ -9,9 +9,9 @@ use crate::operator::maintenance::{WindowEnd, WindowRequest};
 use crate::operator::names::OperatorRole;
 use crate::points::payout::PayoutError;
 use crate::points::payout::tests::{close, with_address};
-use crate::scripts::world::{SimulatedRound, World, node};
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 use crate::supers::restore::plan::SurvivingFiles;
+use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Digest, FeatureLevel, Genesis, Operation, Restore, Standing, StartTerm, Super, Term};
 
 const OWNER: u8 = 50;

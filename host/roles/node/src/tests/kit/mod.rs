@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use config::Config;
-use kernel::signed::Proof;
+use kernel::signed_requests::Proof;
 use kernel::{Command, Settings, State};
 use net::keys::NodeKey;
 use serde_json::Value;

@@ -8,7 +8,7 @@ use kernel::checks::exchange::{Request, Seed};
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::checks::service::Service;
-use kernel::policies::decide::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
+use kernel::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
 use kernel::round::Presence;
 use kernel::{Operation, SettingChange};
 use net::joining::client::{SetupClient, SetupError};

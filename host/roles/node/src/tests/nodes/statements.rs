@@ -5,7 +5,7 @@ use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::PayoutRow;
 use kernel::policies::calls::DecisionInputs;
-use kernel::policies::decide::Policy;
+use kernel::policies::interface::Policy;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
 use kernel::{Answer, Entry, FeatureLevel, LogIndex, Operation, RowWrite, SettingChange};

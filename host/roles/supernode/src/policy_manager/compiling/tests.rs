@@ -4,7 +4,7 @@ use std::path::Path;
 
 use config::Config;
 use futures_util::FutureExt as _;
-use kernel::policies::decide::LimitSettings;
+use kernel::policies::interface::LimitSettings;
 use kernel::{FeatureLevel, Settings, testing};
 use local::tasks::Tasks;
 use net::keys::NodeKey;

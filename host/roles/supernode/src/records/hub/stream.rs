@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use kernel::policies::upload::is_large;
 use kernel::records::attempts::LostAttempts;
 use kernel::records::fee::RecordFee;

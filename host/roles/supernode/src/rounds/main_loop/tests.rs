@@ -6,7 +6,7 @@ use futures_util::FutureExt as _;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
 use kernel::members::admission::{AdmissionError, Terms};
-use kernel::policies::decide::{Description, Slot};
+use kernel::policies::interface::{Description, Slot};
 use kernel::round::Presence;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{Digest, Join, Operation, ProtocolVersion, SettingChange, Settings, Term};

@@ -57,7 +57,7 @@ pub(crate) fn read_applied(reader: &ReadTransaction) -> Result<LogIndex, StoreEr
 #[cfg(test)]
 mod tests {
     use kernel::points::compensate::CompensationKeys;
-    use kernel::policies::decide::Tariff;
+    use kernel::policies::interface::Tariff;
     use kernel::records::order::Counters;
     use kernel::round::SeatRow;
     use kernel::{ClusterId, FeatureLevel, Genesis, MemberNumber, Points, RoundId, Seat, Settings, Super, Term};

@@ -30,7 +30,7 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, row: Option<&P
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::decide::{Description, Slot};
+    use kernel::policies::interface::{Description, Slot};
     use kernel::{RoundId, Seat};
 
     use super::*;

@@ -225,7 +225,7 @@ fn oldest_up_to(
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use kernel::policies::decide::{Fault, FaultKind, Slot};
+    use kernel::policies::interface::{Fault, FaultKind, Slot};
     use kernel::round::GuardResult;
     use kernel::{Points, SlotRecord, Term};
 

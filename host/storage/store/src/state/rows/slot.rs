@@ -2,7 +2,7 @@
 
 use kernel::RowWrite;
 use kernel::policies::SlotRow;
-use kernel::policies::decide::Slot;
+use kernel::policies::interface::Slot;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row, encode};

@@ -1,5 +1,5 @@
 use kernel::Digest;
-use kernel::policies::decide::{Column, Description, Members, RoundInput, Slot};
+use kernel::policies::interface::{Column, Description, Members, RoundInput, Slot};
 use proptest::prelude::{Strategy, any};
 use proptest::{prop_assert_eq, proptest};
 

@@ -12,7 +12,7 @@ use commands::failure::Failure;
 use commands::text::{field, note};
 use config::builtin;
 use kernel::policies::NEUTRAL;
-use kernel::policies::decide::{FaultKind, Slot};
+use kernel::policies::interface::{FaultKind, Slot};
 use kernel::{Digest, Settings};
 use policy::DescribeError;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::NodeId;
-use crate::signed::tests::id;
+use crate::signed_requests::tests::id;
 
 /// Points that were earned at one time.
 #[derive(Clone, Copy, Debug)]

@@ -8,7 +8,7 @@ use crate::base::envelope::{
     OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE, pae,
 };
 use crate::round::fixture::key;
-use crate::scripts::world::{SimulatedRound, World, node, policy};
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{Amount, Claim, Command, Genesis, Join, Rejection, Reply, RowWrite, Settings, State, Transfer};
 
 /// The public key with a number.

@@ -11,8 +11,8 @@ use crate::operator::idempotency::request_digest;
 use crate::points::ledger::Account;
 use crate::points::payout::rows_digest;
 use crate::policies::calls::DecisionInputs;
-use crate::policies::decide::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
 use crate::policies::encode_delta;
+use crate::policies::interface::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
 use crate::round::{GuardResult, Presence, Report, SeatReport};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{

@@ -34,7 +34,7 @@ use super::world::{START_MS, SimulatedRound, World, name, node, policy};
 use super::{checked_rounds, print};
 use crate::members::admission::Terms;
 use crate::members::owner::OwnerAction;
-use crate::policies::decide::{FaultKind, Slot};
+use crate::policies::interface::{FaultKind, Slot};
 use crate::records::past::EarlierSets;
 use crate::records::set_limits::SetId;
 use crate::records::validators::Validator;

@@ -11,7 +11,7 @@ use crate::members::{Hot, Profile};
 use crate::operator::idempotency::AnsweredRequest;
 use crate::points::ledger::Wallet;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::policies::{MemoryPlace, PolicyRow, SlotRow};
 use crate::records::order::{Batch, BatchContents};
 use crate::records::usage::{Usage, UsageKey};

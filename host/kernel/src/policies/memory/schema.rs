@@ -15,9 +15,9 @@ use core::fmt;
 
 use minicbor::{Decode, Encode};
 
-use super::PolicyRow;
 use crate::base::format::pluralize;
-use crate::policies::decide::Description;
+use crate::policies::PolicyRow;
+use crate::policies::interface::Description;
 use crate::{Digest, Feature};
 
 /// Stands before an older layout that a policy shares.
@@ -68,7 +68,7 @@ impl MemorySchema {
     }
 
     /// Whether the declaration names `older` as a layout whose fields it shares.
-    pub(super) fn adds_to(&self, older: &Self) -> bool {
+    pub(in crate::policies) fn adds_to(&self, older: &Self) -> bool {
         self.shared_part().split(ADDS_TO).skip(1).any(|name| name == older.name())
     }
 
@@ -79,7 +79,7 @@ impl MemorySchema {
     }
 
     /// Whether the names look like versions of one schema, such as `credit` and `credit/2`. This is a guess, for advice only.
-    pub(super) fn resembles(&self, other: &Self) -> bool {
+    pub(in crate::policies) fn resembles(&self, other: &Self) -> bool {
         self.name_without_version() == other.name_without_version()
     }
 
@@ -89,7 +89,7 @@ impl MemorySchema {
     }
 
     /// Whether the declaration names any older layout.
-    pub(super) fn has_predecessor(&self) -> bool {
+    pub(in crate::policies) fn has_predecessor(&self) -> bool {
         self.name() != self.declaration
     }
 

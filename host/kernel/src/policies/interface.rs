@@ -85,7 +85,7 @@ pub struct Description {
     /// Bytes of memory per member.
     #[n(2)]
     pub memory_bytes: u32,
-    /// Names the layout of this memory, and the older layouts that the policy takes over. See [`schema`](super::schema).
+    /// Names the layout of this memory, and the older layouts that the policy takes over. See [`schema`](super::memory::schema).
     #[n(3)]
     pub memory_schema: String,
     /// Texts of its reason codes; code *i* is entry *i* - 1, code 0 is "none".

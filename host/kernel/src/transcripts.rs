@@ -1,4 +1,4 @@
-//! Runs transcripts. Each file in `scripts/AREA/` shows one behaviour and is named after it. The first lines explain
+//! Runs transcripts. Each file in `transcripts/AREA/` shows one behaviour and is named after it. The first lines explain
 //! the purpose. They are followed by blocks of commands, `---`, and the expected output. [`run`] lists the commands.
 //!
 //! Transcripts run at the newest feature level. Those in `earlier_levels` pin the behaviour of another one, and have that
@@ -23,8 +23,8 @@ use std::path::Path;
 use crate::FeatureLevel;
 
 #[test]
-fn scripts_print_the_expected_output() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/scripts");
+fn transcripts_print_the_expected_output() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/transcripts");
     let mut count = 0;
     let mut levels = BTreeSet::new();
     for path in test_support::files(&root, "").into_iter().filter(|path| path.extension().is_none()) {

@@ -15,7 +15,7 @@ use crate::members::Hello;
 use crate::members::owner::OwnerAction;
 use crate::operator::preview::SettingEffect;
 use crate::points::payout::{CutOff, Payout, PayoutPlan, PayoutRequest};
-use crate::policies::decide::{FaultKind, Slot};
+use crate::policies::interface::{FaultKind, Slot};
 use crate::{
     AuthMethod, Command, Digest, FeatureLevel, Ip, Join, LogIndex, NodeId, Operate, Operation, Outcome, Points,
     ProtocolVersion, Rejection, Reply, RoundId, RowWrite, SettingChange, Settings, State, testing,

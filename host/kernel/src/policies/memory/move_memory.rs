@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use super::handover::{Handover, Source};
 use super::layout::Layout;
 use super::memories::{LastUpdate, MemoryPlace, PresentRow, SavedRow};
-use super::{Memory, SlotState};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
+use crate::policies::{Memory, SlotState};
 use crate::{Effects, RowWrite, State};
 
 /// Size of the strikes at the end of each row of the ban slot's saved memory, bytes. They are little endian.
@@ -22,7 +22,7 @@ struct Stored {
 
 impl State {
     /// Gives the next policy its memory, and saves the present one.
-    pub(super) fn move_memory(&mut self, slot: Slot, handover: &Handover, fx: &mut Effects) {
+    pub(in crate::policies) fn move_memory(&mut self, slot: Slot, handover: &Handover, fx: &mut Effects) {
         let mut all = self.take_memories(slot, handover);
         self.start_present_memory(slot, handover, &all, fx);
 
@@ -146,7 +146,7 @@ impl State {
 
 impl SlotState {
     /// Stores the blocks in which its memories differ from those of `before`.
-    pub(super) fn write_changed_blocks(&self, slot: Slot, before: &Self, fx: &mut Effects) {
+    pub(in crate::policies) fn write_changed_blocks(&self, slot: Slot, before: &Self, fx: &mut Effects) {
         let none = Memory::default();
         for place in before.places().into_iter().chain(self.places()).collect::<BTreeSet<_>>() {
             let old = &before.memory_at(place).unwrap_or(&none).blocks;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::layout::{Fit, FitKind, Layout};
 use super::memories::{Memories, PresentMemory, SavedMemory};
 use super::schema::MemorySchema;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::{Digest, Feature, RoundId, State};
 
 mod words;
@@ -73,7 +73,7 @@ impl Memories {
         self.plan(Some(incoming), switch)
     }
 
-    pub(super) fn plan(&self, incoming: Option<MemorySchema>, switch: Switch) -> Handover {
+    pub(in crate::policies) fn plan(&self, incoming: Option<MemorySchema>, switch: Switch) -> Handover {
         let mut handover = Handover::of(self.clone(), incoming.clone());
         if let Some(incoming) = &incoming {
             handover.taken = self.choose(incoming, switch);

@@ -8,9 +8,9 @@ use minicbor::{Decode, Encode};
 
 use super::layout::Layout;
 use super::schema::MemorySchema;
-use super::{Memory, SlotRow, SlotState};
 use crate::base::limits::BLOCK_MEMBERS;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
+use crate::policies::{Memory, SlotRow, SlotState};
 use crate::{Effects, Feature, MemberNumber, RoundId, State};
 
 /// Where the bytes of a memory are stored.
@@ -111,7 +111,7 @@ impl SlotRow {
     }
 
     /// Notes that the active policy has decided a round.
-    pub(super) const fn note_memory_update(&mut self) {
+    pub(in crate::policies) const fn note_memory_update(&mut self) {
         if let Some(present) = &mut self.present {
             present.earlier_update = None;
         }
@@ -191,7 +191,7 @@ impl State {
         }
     }
 
-    pub(super) fn present_update(&self, slot: Slot) -> LastUpdate {
+    pub(in crate::policies) fn present_update(&self, slot: Slot) -> LastUpdate {
         let earlier = self.slot(slot).row.earlier_update();
         earlier.unwrap_or(LastUpdate { round: self.meta.settled, time_ms: Some(self.meta.settled_ms) })
     }

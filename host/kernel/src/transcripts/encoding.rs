@@ -7,7 +7,7 @@ use super::world::{START_MS, SimulatedRound, World, node, policy};
 use crate::members::{Absence, ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
 use crate::points::compensate::{CompensationKeys, PaidKey};
 use crate::points::ledger::{Account, LastTransfer, Wallet};
-use crate::policies::decide::{Fault, FaultKind, Slot};
+use crate::policies::interface::{Fault, FaultKind, Slot};
 use crate::policies::{DeadlineLeaders, ScheduledActivation, ShadowRun, SlotRow};
 use crate::round::{Presence, SeatRow};
 use crate::{

@@ -12,7 +12,7 @@ use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, SELECTED_NODES};
 use crate::base::random::Random;
 use crate::members::owner::OwnerAction;
 use crate::operator::idempotency::request_digest;
-use crate::policies::decide::{Fault, FaultKind, Slot, Tariff};
+use crate::policies::interface::{Fault, FaultKind, Slot, Tariff};
 use crate::round::{Bits, Indexed};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{

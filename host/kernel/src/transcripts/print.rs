@@ -2,7 +2,7 @@
 
 use super::world::{World, name};
 use crate::checks::pool::PoolEntry;
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::records::order::OrderResult;
 use crate::round::blame::Excuse;
 use crate::round::cause;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::world::{SimulatedRound, World, node, policy};
-use crate::policies::decide::Slot;
+use crate::policies::interface::Slot;
 use crate::testing::PolicyUpload;
 use crate::{Command, Compensation, NodeId, Operation, Points, RoundId, RowWrite, Settings, Standing, State};
 

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use super::{Handover, IncomingMemory, Source};
 use crate::base::format::{format_duration, pluralize};
-use crate::policies::layout::FitKind;
-use crate::policies::memories::{PresentMemory, SavedMemory};
-use crate::policies::schema::{ADDS_TO, EXTENDS, MemorySchema};
+use crate::policies::memory::layout::FitKind;
+use crate::policies::memory::memories::{PresentMemory, SavedMemory};
+use crate::policies::memory::schema::{ADDS_TO, EXTENDS, MemorySchema};
 
 impl IncomingMemory {
     pub const fn text(self) -> &'static str {
