@@ -332,7 +332,7 @@ impl State {
         &mut self,
         Activation { slot, policy, round, emergency }: Activation,
         by: AuthMethod,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_ready(slot, policy)?;
 
@@ -371,11 +371,11 @@ impl State {
             slot,
             ScheduledActivation { emergency, ..ScheduledActivation::activation(round, policy) },
             Some(by),
-            fx,
+            effects,
         );
         if is_initial {
             // This does nothing if the operator asked for a later round.
-            self.activate_scheduled(slot, next, fx);
+            self.activate_scheduled(slot, next, effects);
         }
         Ok(Reply::From { round, memory_empty, strikes_reset })
     }
@@ -386,24 +386,24 @@ impl State {
         self.policy_change(subject, PolicyChangeKind::Cancellation, cancelled.policy, to)
     }
 
-    fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, fx: &mut Effects) {
+    fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, effects: &mut Effects) {
         let forgets_replaced_rollback = self.has(Feature::OneStepRollback);
         let row = &mut self.slot_mut(slot).row;
         let cancelled = row.scheduled.replace(scheduled);
         if forgets_replaced_rollback {
             row.last_rollback = row.completed_rollback().cloned();
         }
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
 
         if let Some(cancelled) = cancelled.filter(|cancelled| *cancelled != scheduled) {
-            fx.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
-            self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, fx);
+            effects.add_change(ChangeLogEntry { by, ..self.cancellation(slot, cancelled, scheduled.policy) });
+            self.note_unused(slot, &SlotRow { scheduled: Some(cancelled), ..SlotRow::default() }, effects);
             if scheduled.is_rollback {
                 self.reopen_file_edit(slot, cancelled.policy);
             }
         }
 
-        fx.events.push(ClusterEvent::Policy {
+        effects.events.push(ClusterEvent::Policy {
             slot,
             policy: scheduled.policy,
             kind: if scheduled.is_rollback { PolicyEventKind::Returned } else { PolicyEventKind::Scheduled },
@@ -414,7 +414,7 @@ impl State {
 
     /// Counts the slot's fault in `round`, if any. After too many faults it schedules the previous policy. If there is
     /// none, it schedules the builtin policy, and without that the slot becomes neutral.
-    pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, fx: &mut Effects) {
+    pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, effects: &mut Effects) {
         let max_faults = self.meta.settings.return_faults as usize;
         let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
@@ -435,7 +435,7 @@ impl State {
             row.deadline_faults = 0;
             row.deadline_leaders = None;
             if *row != before {
-                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
             return;
         };
@@ -475,9 +475,9 @@ impl State {
         }
 
         let policy = row.active;
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_failure(slot, Some(fault.kind), must_roll_back, fx);
-        fx.events.push(ClusterEvent::Policy {
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_failure(slot, Some(fault.kind), must_roll_back, effects);
+        effects.events.push(ClusterEvent::Policy {
             slot,
             policy,
             kind: PolicyEventKind::Fault,
@@ -489,12 +489,12 @@ impl State {
             let from = round.plus(NOTICE_ROUNDS);
             let subject = ChangeSubject::Policy(slot, PolicyStep::Returned(from));
             let change = self.policy_change(subject, PolicyChangeKind::AutomaticRollback, policy, target);
-            fx.add_change(ChangeLogEntry { reason: detail, ..change });
+            effects.add_change(ChangeLogEntry { reason: detail, ..change });
             self.schedule(
                 slot,
                 ScheduledActivation { policy: target, round: from, is_rollback: true, emergency: false },
                 None,
-                fx,
+                effects,
             );
         }
     }

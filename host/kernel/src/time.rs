@@ -204,21 +204,21 @@ impl State {
         now_ms
     }
 
-    pub(crate) fn adjust_time(&mut self, adjust: &AdjustTime, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn adjust_time(&mut self, adjust: &AdjustTime, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.require(Feature::TimeCorrections)?;
         if adjust.after != self.meta.time_changed_at() || adjust.clocks.differing_ms.len() > usize::from(SEATS) {
             return Err(Rejection::Malformed { what: "the adjustment of the time: it is outdated or invalid".into() });
         }
         let from_ms = self.advance_time_unchecked(adjust.now_ms);
-        self.follow_clocks(from_ms.saturating_add_signed(adjust.jump_ms).max(self.meta.confirmed_ms()), fx);
-        self.correct_time(fx).clocks = adjust.clocks.clone();
+        self.follow_clocks(from_ms.saturating_add_signed(adjust.jump_ms).max(self.meta.confirmed_ms()), effects);
+        self.correct_time(effects).clocks = adjust.clocks.clone();
         Ok(Reply::Done)
     }
 
     /// Moves the time to the clock of a super that restores a backup. The backup's age is a jump like any other.
-    pub(crate) fn resume_time(&mut self, clock_ms: u64, fx: &mut Effects) -> u64 {
+    pub(crate) fn resume_time(&mut self, clock_ms: u64, effects: &mut Effects) -> u64 {
         if self.has(Feature::TimeCorrections) && clock_ms > self.meta.stamp_ms.saturating_add(CLOCK_OFF_MS) {
-            self.follow_clocks(clock_ms, fx);
+            self.follow_clocks(clock_ms, effects);
         }
         if let Some(time) = &mut self.meta.time {
             time.clocks = ClockOffsets::default();
@@ -232,7 +232,7 @@ impl State {
         &mut self,
         true_ms: u64,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let from_ms = decision.now_ms;
         let refuse = |why: &str| Err(Rejection::Malformed { what: format!("the time: {why}") });
@@ -245,17 +245,17 @@ impl State {
             return refuse(&format!("the supers' clocks differ from it by {minutes} min; set them, or correct it"));
         }
 
-        self.jump_to(to_ms, fx);
-        let time = self.correct_time(fx);
+        self.jump_to(to_ms, effects);
+        let time = self.correct_time(effects);
         time.clocks = ClockOffsets::default();
         time.jumps.iter_mut().for_each(|jump| jump.is_checked = true);
         let decision = Decision { now_ms: to_ms, ..decision };
-        decision.log_change(ChangeSubject::TimeSet, String::new(), describe(from_ms, to_ms), fx);
+        decision.log_change(ChangeSubject::TimeSet, String::new(), describe(from_ms, to_ms), effects);
         Ok(Reply::Changed { count: from_ms.saturating_sub(to_ms) })
     }
 
     /// Confirms all jumps, because an operator has checked that the time is right.
-    pub(crate) fn confirm_time(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn confirm_time(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Result<Reply, Rejection> {
         if self.meta.majority_offset_ms().is_some() {
             let what = "the time: it is ahead of the supers' clocks; set the clocks, or rewind the time";
             return Err(Rejection::Malformed { what: what.into() });
@@ -263,29 +263,29 @@ impl State {
 
         let count = self.meta.jumps().len() as u64;
         if count > 0 {
-            self.correct_time(fx).jumps.clear();
-            decision.log_change(ChangeSubject::TimeConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
+            self.correct_time(effects).jumps.clear();
+            decision.log_change(ChangeSubject::TimeConfirmed, "unconfirmed".into(), "confirmed".into(), effects);
         }
         Ok(Reply::Changed { count })
     }
 
-    fn correct_time(&mut self, fx: &Effects) -> &mut TimeCorrections {
+    fn correct_time(&mut self, effects: &Effects) -> &mut TimeCorrections {
         let time = self.meta.time.get_or_insert_default();
-        time.changed_at = fx.index;
+        time.changed_at = effects.index;
         time
     }
 
-    fn follow_clocks(&mut self, to_ms: u64, fx: &mut Effects) {
+    fn follow_clocks(&mut self, to_ms: u64, effects: &mut Effects) {
         let from_ms = self.meta.stamp_ms;
-        self.jump_to(to_ms, fx);
+        self.jump_to(to_ms, effects);
         if to_ms.abs_diff(from_ms) >= LARGE_JUMP_MS {
             let change = ChangeLogEntry::new(ChangeSubject::TimeSet, String::new(), describe(from_ms, to_ms));
             let reason = "it follows the clocks of the supers".into();
-            fx.add_change(ChangeLogEntry { now_ms: to_ms, reason, ..change });
+            effects.add_change(ChangeLogEntry { now_ms: to_ms, reason, ..change });
         }
     }
 
-    fn jump_to(&mut self, to_ms: u64, fx: &mut Effects) {
+    fn jump_to(&mut self, to_ms: u64, effects: &mut Effects) {
         let from_ms = self.meta.stamp_ms;
         let size_ms = offset_ms(from_ms, to_ms);
         if size_ms == 0 {
@@ -293,11 +293,11 @@ impl State {
         }
 
         if size_ms < 0 {
-            self.rewind_rows(Rewind { index: fx.index, from_ms, to_ms }, fx);
+            self.rewind_rows(Rewind { index: effects.index, from_ms, to_ms }, effects);
         }
         self.meta.stamp_ms = to_ms;
 
-        let jumps = &mut self.correct_time(fx).jumps;
+        let jumps = &mut self.correct_time(effects).jumps;
         jumps.iter_mut().for_each(|jump| jump.at_ms = jump.at_ms.saturating_add_signed(size_ms));
         jumps.push(Jump { size_ms, at_ms: to_ms, is_checked: false });
 
@@ -310,7 +310,7 @@ impl State {
 
     /// Moves back the dates that would otherwise block somebody, or keep a permit valid, until the time returns there.
     /// Expiry times of signed requests stay: they are signed, and prevent replays.
-    fn rewind_rows(&mut self, rewind: Rewind, fx: &mut Effects) {
+    fn rewind_rows(&mut self, rewind: Rewind, effects: &mut Effects) {
         let Rewind { from_ms, to_ms, .. } = rewind;
         let size_ms = from_ms.saturating_sub(to_ms);
         self.meta.settled_ms = self.meta.settled_ms.min(to_ms);
@@ -318,7 +318,7 @@ impl State {
             *time_ms = time_ms.saturating_sub(size_ms);
         }
 
-        self.rewind_failures(to_ms, fx);
+        self.rewind_failures(to_ms, effects);
         self.drop_expired_permits();
         for permit in self.meta.permits.iter_mut().flatten() {
             permit.expires_ms = permit.expires_ms.saturating_sub(size_ms);
@@ -339,11 +339,11 @@ impl State {
                 *time_ms = to_ms.min(*time_ms);
             }
             if has_changed {
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
 
-        let rewinds = &mut self.correct_time(fx).rewinds;
+        let rewinds = &mut self.correct_time(effects).rewinds;
         rewinds.retain(|earlier| earlier.to_ms < to_ms);
         rewinds.push(rewind);
         rewinds.drain(..rewinds.len().saturating_sub(STORED_REWINDS));

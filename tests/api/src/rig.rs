@@ -35,7 +35,7 @@ use records::submit::Ingress;
 use rest::access::AdminAuth;
 use rest::bus::Events;
 use rest::metrics::Metrics;
-use rest::{App, Context, Part, Routers};
+use rest::{App, Context, RoleApi, Routers};
 use serde_json::{Value, json};
 use store::Store;
 use supernode::alerts::{AlertSources, Alerts};
@@ -432,11 +432,11 @@ pub fn follower(view: FollowerView) -> Router {
 }
 
 /// The API of a node that is not a super.
-pub fn node(role: Role, metrics: Metrics, part: impl Part) -> Router {
+pub fn node(role: Role, metrics: Metrics, part: impl RoleApi) -> Router {
     App::new(Arc::new(context(role, metrics, Arc::new(part))), AdminAuth::none()).routers().tcp
 }
 
-fn context(role: Role, metrics: Metrics, part: Arc<dyn Part>) -> Context {
+fn context(role: Role, metrics: Metrics, part: Arc<dyn RoleApi>) -> Context {
     Context {
         node: key(1).id(),
         name: format!("{role}-1"),

@@ -260,7 +260,7 @@ impl State {
         findings: &[Finding],
         record: &RoundRecord,
         is_after_outage: bool,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let round = record.round;
         let field = self.field(findings, round);
@@ -323,7 +323,7 @@ impl State {
                     data.withdrawn = withdrawn;
                     failures.store(data);
                 });
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
 
@@ -362,8 +362,8 @@ impl State {
     }
 
     /// Keeps the pool of a backup as an old one. Call this before the restore empties the queue.
-    pub(crate) fn keep_restored_pool(&mut self, fx: &mut Effects) {
-        self.forget_spot_checks(fx);
+    pub(crate) fn keep_restored_pool(&mut self, effects: &mut Effects) {
+        self.forget_spot_checks(effects);
 
         let marks_old_places = self.has(Feature::OldPoolPlaces);
         for (node, member) in self.members.iter_mut() {
@@ -375,7 +375,7 @@ impl State {
             } else {
                 member.profile.set_place(self.meta.settled, None, None);
             }
-            fx.store_profile(*node, member);
+            effects.store_profile(*node, member);
         }
 
         if let Some(renewal) = &mut self.meta.pool_renewal {

@@ -21,7 +21,7 @@ use crate::{ClusterEvent, Effects, Feature, Mode, RoundId, RoundRecord, SlotReco
 
 impl State {
     /// Call this before the seats and the queue change.
-    pub(crate) fn note_checks(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
+    pub(crate) fn note_checks(&mut self, report: &Report, record: &mut RoundRecord, effects: &mut Effects) {
         let Some(checks) = report.checks.as_deref() else { return };
         let is_suspect = report.guard_result.is_suspect();
         record.checks = Some(checks.counts());
@@ -40,22 +40,22 @@ impl State {
             fuel: 0,
         });
 
-        self.store_answers(report, fx);
+        self.store_answers(report, effects);
         if self.has(Feature::OwnFailures) {
-            self.store_checks(report, checks, record, fx);
+            self.store_checks(report, checks, record, effects);
         } else {
-            self.store_legacy_checks(checks, record, fx);
+            self.store_legacy_checks(checks, record, effects);
         }
 
-        if fx.mode == Mode::Stored {
+        if effects.mode == Mode::Stored {
             let queue = self.queue.clone();
             let checked = CheckedRound { round: report.round, queue, is_suspect, checks: checks.clone() };
-            fx.events.push(ClusterEvent::Checked(Arc::new(checked)));
+            effects.events.push(ClusterEvent::Checked(Arc::new(checked)));
         }
     }
 
     /// Updates the pool, and what later rounds need to know about each service.
-    fn store_checks(&mut self, report: &Report, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
+    fn store_checks(&mut self, report: &Report, checks: &CheckReport, record: &RoundRecord, effects: &mut Effects) {
         let evidence = Evidence::gather(self, checks);
         let mut findings = Vec::with_capacity(self.members.len());
         let mut failures = Vec::with_capacity(self.queue.len());
@@ -71,16 +71,16 @@ impl State {
 
         let usual_times = evidence.usual_times();
         self.meta.usual_times = if usual_times.is_empty() { None } else { Some(usual_times) };
-        self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), fx);
-        self.review_spot_checks(&findings, checks.base, fx);
+        self.renew_pool(&findings, record, SuperOutage::of(report, &self.meta).is_some(), effects);
+        self.review_spot_checks(&findings, checks.base, effects);
 
-        self.store_member_results(report, checks, &failures, fx);
+        self.store_member_results(report, checks, &failures, effects);
         if self.has(Feature::CertificateWarnings) {
-            self.store_certificates(report.round, checks, fx);
+            self.store_certificates(report.round, checks, effects);
         }
     }
 
-    fn store_certificates(&mut self, round: RoundId, checks: &CheckReport, fx: &mut Effects) {
+    fn store_certificates(&mut self, round: RoundId, checks: &CheckReport, effects: &mut Effects) {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             // The round may have opened before the endpoint changed.
@@ -92,7 +92,7 @@ impl State {
                 && let Some(data) = &mut member.profile.service
             {
                 data.certificate = certificate;
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }
@@ -103,7 +103,7 @@ impl State {
         report: &Report,
         checks: &CheckReport,
         failures: &[Option<Failure>],
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let has_ipv6_pass = addresses::has_ipv6_pass(checks);
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
@@ -138,14 +138,14 @@ impl State {
                 data.patience_used = patience_used;
                 data.resolved = resolved;
                 data.resolved_ipv6 = resolved_ipv6;
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Lets the failures of all members count until they pass again.
-    pub(crate) fn accept_failures(&mut self, fx: &mut Effects) {
-        self.accept_legacy_failures(fx);
+    pub(crate) fn accept_failures(&mut self, effects: &mut Effects) {
+        self.accept_legacy_failures(effects);
         for (node, member) in self.members.iter_mut() {
             let failure = member.profile.service.as_deref().and_then(|data| data.failure);
             if failure.is_some_and(|failure| !failure.is_accepted)
@@ -153,28 +153,28 @@ impl State {
             {
                 failure.is_accepted = true;
                 failure.is_own = true;
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Marks the members that answered and are not up, so that nobody takes them for offline.
-    fn store_answers(&mut self, report: &Report, fx: &mut Effects) {
+    fn store_answers(&mut self, report: &Report, effects: &mut Effects) {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for ((node, member), answered) in queued.zip(&report.answered) {
             let lacks_service = *answered != 0 && member.hot.presence != Presence::Up;
             if lacks_service != member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = if lacks_service { Some(report.round) } else { None };
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }
 
     /// Forgets what passed at some seats, because other supers can get them. `seats` has one bit for each.
-    pub(crate) fn forget_passes(&mut self, seats: u8, fx: &mut Effects) {
+    pub(crate) fn forget_passes(&mut self, seats: u8, effects: &mut Effects) {
         for member in self.members.values_mut().filter(|member| member.hot.passed_by & seats != 0) {
             member.hot.passed_by &= !seats;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
         let mut usual_times = self.meta.usual_times.take().unwrap_or_default();
         usual_times.retain(|usual| !usual.seat.is_in(seats));
@@ -182,18 +182,18 @@ impl State {
     }
 
     /// Forgets all results when checks are turned off, so that old results never return to the pool.
-    pub(crate) fn forget_checks(&mut self, fx: &mut Effects) {
+    pub(crate) fn forget_checks(&mut self, effects: &mut Effects) {
         self.meta.pool_renewal = None;
-        self.forget_passes(u8::MAX, fx);
+        self.forget_passes(u8::MAX, effects);
         if !self.has(Feature::OwnFailures) {
-            return self.forget_legacy_checks(fx);
+            return self.forget_legacy_checks(effects);
         }
 
         for (node, member) in self.members.iter_mut() {
             if member.profile.service.is_some() || member.profile.without_service_since.is_some() {
                 member.profile.without_service_since = None;
                 member.profile.move_place(self.meta.settled, |data| *data = data.without_results());
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }

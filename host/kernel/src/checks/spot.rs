@@ -207,7 +207,7 @@ impl State {
     }
 
     /// Stores the results that count, and returns their number.
-    pub(crate) fn store_spot_checks(&mut self, checks: &SpotChecks, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn store_spot_checks(&mut self, checks: &SpotChecks, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.require(Feature::SpotChecks)?;
         let are_sorted = checks.results.is_sorted_by(|one, next| one.node < next.node);
         if checks.results.len() > SPOT_BATCH || !are_sorted {
@@ -243,15 +243,15 @@ impl State {
 
             if self.counts_spot_check(node, member, &spot) {
                 self.note_spot_addresses(checked);
-                self.set_spot_check(*node, Some(spot), fx);
-                self.note_spot_outage(*node, &spot, fx);
+                self.set_spot_check(*node, Some(spot), effects);
+                self.note_spot_outage(*node, &spot, effects);
                 count += 1;
             } else if disputed.is_some() {
-                self.set_spot_check(*node, None, fx);
+                self.set_spot_check(*node, None, effects);
             }
         }
 
-        self.meta.spot_checked = Some(fx.index);
+        self.meta.spot_checked = Some(effects.index);
         Ok(Reply::Changed { count })
     }
 
@@ -282,17 +282,17 @@ impl State {
         }
     }
 
-    fn set_spot_check(&mut self, node: NodeId, spot: Option<SpotCheck>, fx: &mut Effects) {
+    fn set_spot_check(&mut self, node: NodeId, spot: Option<SpotCheck>, effects: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
         if let Some(data) = &mut member.profile.service {
             data.spot = spot;
         }
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
     }
 
     /// Compares the spot checks with the findings of a round, of which there is one for each member. Call this after the
     /// renewal of the pool.
-    pub(super) fn review_spot_checks(&mut self, findings: &[Finding], base: RoundId, fx: &mut Effects) {
+    pub(super) fn review_spot_checks(&mut self, findings: &[Finding], base: RoundId, effects: &mut Effects) {
         let mut changes = Vec::new();
         for ((node, member), finding) in self.members.iter().zip(findings) {
             let Some(before) = member.stored_spot_check() else { continue };
@@ -309,15 +309,15 @@ impl State {
         }
 
         for (node, spot) in changes {
-            self.set_spot_check(node, spot, fx);
+            self.set_spot_check(node, spot, effects);
         }
     }
 
     /// Forgets the spot checks of a backup, which may be old.
-    pub(super) fn forget_spot_checks(&mut self, fx: &mut Effects) {
+    pub(super) fn forget_spot_checks(&mut self, effects: &mut Effects) {
         let checked = self.members.iter().filter(|(_, member)| member.stored_spot_check().is_some());
         for node in checked.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.set_spot_check(node, None, fx);
+            self.set_spot_check(node, None, effects);
         }
         self.meta.spot_checked = None;
     }

@@ -287,7 +287,7 @@ impl Report {
 
 impl State {
     /// Stores the failures of a round, also of a suspect one. Call this before the round counts as settled.
-    pub(super) fn store_failures(&mut self, checks: &CheckReport, fx: &mut Effects) {
+    pub(super) fn store_failures(&mut self, checks: &CheckReport, effects: &mut Effects) {
         if !self.has(Feature::CommonCauses) {
             return;
         }
@@ -298,26 +298,26 @@ impl State {
             if failure == Failure::of(member) { None } else { Some((*node, failure)) }
         });
         let changes = changes.collect();
-        self.set_failures(changes, fx);
+        self.set_failures(changes, effects);
     }
 
     /// Lets the failures of all members count until they pass again.
-    pub(crate) fn accept_legacy_failures(&mut self, fx: &mut Effects) {
+    pub(crate) fn accept_legacy_failures(&mut self, effects: &mut Effects) {
         let changes = self.members.iter().filter_map(|(node, member)| {
             let failure = Failure::of(member).filter(|failure| !failure.is_accepted)?;
             Some((*node, Some(Failure { is_accepted: true, ..failure })))
         });
         let changes = changes.collect();
-        self.set_failures(changes, fx);
+        self.set_failures(changes, effects);
     }
 
-    fn set_failures(&mut self, changes: Vec<(NodeId, Option<Failure>)>, fx: &mut Effects) {
+    fn set_failures(&mut self, changes: Vec<(NodeId, Option<Failure>)>, effects: &mut Effects) {
         for (node, failure) in changes {
             if let Some(member) = self.members.get_mut(&node)
                 && let Some(data) = &mut member.profile.service
             {
                 data.legacy_failure = failure;
-                fx.store_profile(node, member);
+                effects.store_profile(node, member);
             }
         }
     }

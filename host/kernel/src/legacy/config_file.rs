@@ -65,7 +65,7 @@ impl State {
         &mut self,
         file_settings: &[SettingChange],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if file_settings.len() > SETTING_CHANGES {
             return Err(Rejection::OutOfBounds { what: "settings".into(), min: 0, max: SETTING_CHANGES as u64 });
@@ -83,7 +83,7 @@ impl State {
             return Ok(Reply::Changed { count: 0 });
         }
 
-        let reply = self.change_settings(&changes, decision, fx)?;
+        let reply = self.change_settings(&changes, decision, effects)?;
         self.meta.file_settings = current;
         Ok(reply)
     }

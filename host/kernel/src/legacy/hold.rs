@@ -14,7 +14,7 @@ impl State {
     }
 
     /// Call this when the feature level has risen from `from`. A hold that has begun then lasts.
-    pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel, fx: &mut Effects) {
+    pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel, effects: &mut Effects) {
         if from.has(Feature::LastingHolds) || !self.has(Feature::LastingHolds) {
             return;
         }
@@ -22,7 +22,7 @@ impl State {
         let was_held_last = self.held_last();
         for member in self.members.values_mut().filter(|member| was_held_last(member)) {
             member.hot.is_held = true;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
     }
 }

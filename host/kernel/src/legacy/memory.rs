@@ -16,7 +16,7 @@ use crate::{Digest, Effects, Feature, FeatureLevel, RoundId, RowWrite, State};
 
 impl State {
     /// Notes the schema of each saved memory. Call this when the feature level has risen from `from`.
-    pub(crate) fn upgrade_memory(&mut self, from: FeatureLevel, fx: &mut Effects) {
+    pub(crate) fn upgrade_memory(&mut self, from: FeatureLevel, effects: &mut Effects) {
         if from.has(Feature::MemoryBySchema) || !self.has(Feature::MemoryBySchema) {
             return;
         }
@@ -24,7 +24,7 @@ impl State {
             if let Some(saved) = self.memory_of_previous(slot) {
                 let row = &mut self.slot_mut(slot).row;
                 row.only_saved = Some(OnlySavedRow { schema: saved.layout.newest, saved_ms: None });
-                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
         }
     }
@@ -58,7 +58,7 @@ impl State {
         self.members.values().filter(|member| member.hot.strikes > 0).count() as u64
     }
 
-    pub(crate) fn legacy_move_memory(&mut self, slot: Slot, scheduled: ScheduledActivation, fx: &mut Effects) {
+    pub(crate) fn legacy_move_memory(&mut self, slot: Slot, scheduled: ScheduledActivation, effects: &mut Effects) {
         let from = self.slot(slot).row.active;
         if from != scheduled.policy {
             let bytes = self.schema_of(scheduled.policy).map_or(0, |schema| schema.bytes as usize);
@@ -69,7 +69,7 @@ impl State {
             } else if slot == Slot::Ban && self.has(Feature::StrikesPerPolicy) {
                 let outgoing = if from.is_some() { self.memory_with_strikes(slot) } else { Memory::default() };
                 let saved = self.slot_mut(slot).replace_only_saved(outgoing);
-                self.load_memory(slot, &if restores { saved } else { Memory::default() }, bytes, bytes, fx);
+                self.load_memory(slot, &if restores { saved } else { Memory::default() }, bytes, bytes, effects);
             } else {
                 let state = self.slot_mut(slot);
                 let next = if restores { state.only_saved() } else { Memory::new(bytes) };

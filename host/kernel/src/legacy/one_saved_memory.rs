@@ -85,7 +85,7 @@ impl SlotState {
 
 impl State {
     /// Gives the next policy its memory, and saves the present one. `policy` is `None` if the slot becomes neutral.
-    pub(crate) fn move_memory_with_one_saved(&mut self, slot: Slot, policy: Option<Digest>, fx: &mut Effects) {
+    pub(crate) fn move_memory_with_one_saved(&mut self, slot: Slot, policy: Option<Digest>, effects: &mut Effects) {
         let memories = self.memories(slot);
         let schema = self.schema_of(policy);
         let taken = schema.clone().and_then(|schema| memories.handover_with_one_saved(schema).taken);
@@ -98,7 +98,7 @@ impl State {
             None => (&Memory::default(), 0),
         };
         let bytes = schema.as_ref().map_or(0, |schema| schema.bytes as usize);
-        self.load_memory(slot, source, source_bytes, bytes, fx);
+        self.load_memory(slot, source, source_bytes, bytes, effects);
 
         let moves_saved = matches!(taken, Some((Source::Saved(_), Fit { kind: FitKind::Shares, .. })));
         let saved_ms = Some(self.meta.settled_ms);

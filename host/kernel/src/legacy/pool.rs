@@ -105,7 +105,7 @@ impl Profile {
 
 impl State {
     /// Applies the checks of a round. Call this before the queue changes.
-    pub(super) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
+    pub(super) fn renew_legacy_pool(&mut self, checks: &CheckReport, record: &RoundRecord, effects: &mut Effects) {
         let round = record.round;
         let is_trusted = !record.guard_result.is_suspect();
         let findings = self.findings(checks, is_trusted);
@@ -154,7 +154,7 @@ impl State {
 
             if (data.place, data.relapses) != (place, relapses) {
                 member.profile.set_place(settled, place, relapses);
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
 

@@ -47,17 +47,17 @@ impl CheckReport {
 }
 
 impl State {
-    pub(crate) fn store_legacy_checks(&mut self, checks: &CheckReport, record: &RoundRecord, fx: &mut Effects) {
-        self.store_failures(checks, fx);
+    pub(crate) fn store_legacy_checks(&mut self, checks: &CheckReport, record: &RoundRecord, effects: &mut Effects) {
+        self.store_failures(checks, effects);
         if !record.guard_result.is_suspect() {
-            self.store_results(checks, fx);
+            self.store_results(checks, effects);
         }
         if self.has(Feature::PoolPlaces) {
-            self.renew_legacy_pool(checks, record, fx);
+            self.renew_legacy_pool(checks, record, effects);
         }
     }
 
-    fn store_results(&mut self, checks: &CheckReport, fx: &mut Effects) {
+    fn store_results(&mut self, checks: &CheckReport, effects: &mut Effects) {
         let queued = self.members.iter_mut().filter(|(_, member)| member.hot.queue_state.is_queued());
         for (at, (node, member)) in queued.enumerate() {
             let Some(data) = member.profile.service.as_deref() else { continue };
@@ -75,12 +75,12 @@ impl State {
                     (data.has_passed, data.patience_used) = (has_passed, failed_rounds)
                 };
                 member.profile.change_service(checks.base, change);
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }
 
-    pub(crate) fn forget_legacy_checks(&mut self, fx: &mut Effects) {
+    pub(crate) fn forget_legacy_checks(&mut self, effects: &mut Effects) {
         let settled = self.meta.settled;
         let has_result = |data: &ServiceData| {
             data.has_passed.is_some()
@@ -96,7 +96,7 @@ impl State {
                 member.profile.set_place(settled, None, None);
                 member.profile.without_service_since = None;
                 member.profile.change_service(settled, |_, data| (data.has_passed, data.legacy_failure) = (None, None));
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
     }

@@ -7,29 +7,29 @@ use crate::{Effects, Feature, FeatureLevel, State};
 
 impl State {
     /// Call this when the feature level has risen from `from`.
-    pub(crate) fn upgrade_checks(&mut self, from: FeatureLevel, fx: &mut Effects) {
+    pub(crate) fn upgrade_checks(&mut self, from: FeatureLevel, effects: &mut Effects) {
         if !from.has(Feature::PoolPlaces) && self.has(Feature::PoolPlaces) {
-            self.start_places(fx);
+            self.start_places(effects);
         }
         if !from.has(Feature::OwnFailures) && self.has(Feature::OwnFailures) {
-            self.upgrade_services(fx);
+            self.upgrade_services(effects);
         }
         if !from.has(Feature::GradualDamping) && self.has(Feature::GradualDamping) {
-            self.upgrade_backoffs(fx);
+            self.upgrade_backoffs(effects);
         }
     }
 
-    fn start_places(&mut self, fx: &mut Effects) {
+    fn start_places(&mut self, effects: &mut Effects) {
         let round = self.meta.settled;
         for (node, member) in self.members.iter_mut().filter(|(_, member)| member.has_trusted_pass()) {
             let ip = member.profile.approved_endpoint().is_none().then_some(member.profile.ip);
             member.profile.set_place(round, Some(PoolPlace::current(ip)), None);
-            fx.store_profile(*node, member);
+            effects.store_profile(*node, member);
             self.meta.pool_renewal = Some(Renewal::new(round, self.meta.settled_ms));
         }
     }
 
-    fn upgrade_services(&mut self, fx: &mut Effects) {
+    fn upgrade_services(&mut self, effects: &mut Effects) {
         let settled = self.meta.settled;
         for (node, member) in self.members.iter_mut().filter(|(_, member)| member.profile.service.is_some()) {
             let Some(data) = &mut member.profile.service else { continue };
@@ -45,7 +45,7 @@ impl State {
                 is_failing: relapses.passing_since.is_none(),
                 was_silent: false,
             });
-            fx.store_profile(*node, member);
+            effects.store_profile(*node, member);
         }
 
         if let Some(renewal) = &mut self.meta.pool_renewal {
@@ -53,13 +53,13 @@ impl State {
         }
     }
 
-    fn upgrade_backoffs(&mut self, fx: &mut Effects) {
+    fn upgrade_backoffs(&mut self, effects: &mut Effects) {
         let settled = self.meta.settled;
         for (node, member) in self.members.iter_mut() {
             let Some(data) = &mut member.profile.service else { continue };
             let Some(backoff) = data.backoff.take() else { continue };
             data.damping = Some(backoff.upgraded(settled));
-            fx.store_profile(*node, member);
+            effects.store_profile(*node, member);
         }
     }
 }

@@ -49,26 +49,26 @@ pub enum Attachment {
 }
 
 impl State {
-    pub(crate) fn attach(&mut self, attachment: Attachment, fx: &mut Effects) {
-        self.attach_at(fx.index, attachment, fx);
+    pub(crate) fn attach(&mut self, attachment: Attachment, effects: &mut Effects) {
+        self.attach_at(effects.index, attachment, effects);
     }
 
-    pub(crate) fn attach_at(&mut self, index: LogIndex, attachment: Attachment, fx: &mut Effects) {
+    pub(crate) fn attach_at(&mut self, index: LogIndex, attachment: Attachment, effects: &mut Effects) {
         let attachment = Arc::new(attachment);
-        fx.writes.push(RowWrite::Attachment(index, Some(Arc::clone(&attachment))));
+        effects.writes.push(RowWrite::Attachment(index, Some(Arc::clone(&attachment))));
         self.attachments.insert(index, attachment);
     }
 
-    pub(crate) fn drop_attachment(&mut self, index: LogIndex, fx: &mut Effects) {
+    pub(crate) fn drop_attachment(&mut self, index: LogIndex, effects: &mut Effects) {
         if self.attachments.contains_key(&index) {
             self.attachments.remove(&index);
-            fx.writes.push(RowWrite::Attachment(index, None));
+            effects.writes.push(RowWrite::Attachment(index, None));
         }
     }
 
     /// Drops all rows but [`PAID_KEYS`] and [`PAID_LINES`], which outlast a restore.
-    pub(crate) fn drop_attachments(&mut self, fx: &mut Effects) {
+    pub(crate) fn drop_attachments(&mut self, effects: &mut Effects) {
         let dropped = self.attachments.split_off(&LogIndex(PAID_LINES.0 + 1));
-        fx.writes.extend(dropped.keys().map(|index| RowWrite::Attachment(*index, None)));
+        effects.writes.extend(dropped.keys().map(|index| RowWrite::Attachment(*index, None)));
     }
 }

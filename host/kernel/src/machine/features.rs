@@ -96,7 +96,7 @@ impl State {
         &mut self,
         level: FeatureLevel,
         now_ms: u64,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(now_ms);
         if level > self.meta.level {
@@ -105,15 +105,15 @@ impl State {
                 // Before that feature, the config file of a group's only super always applied.
                 self.meta.file_owner = self.only_super();
             }
-            self.restart_high_sequences(from, fx);
-            self.upgrade_checks(from, fx);
-            self.upgrade_memory(from, fx);
-            self.upgrade_hold(from, fx);
+            self.restart_high_sequences(from, effects);
+            self.upgrade_checks(from, effects);
+            self.upgrade_memory(from, effects);
+            self.upgrade_hold(from, effects);
             self.begin_paid_lines(from);
-            self.begin_tenures(from, fx);
+            self.begin_tenures(from, effects);
 
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
-            fx.add_change(ChangeLogEntry { now_ms, ..change });
+            effects.add_change(ChangeLogEntry { now_ms, ..change });
         }
         Ok(Reply::Done)
     }

@@ -110,67 +110,67 @@ impl State {
         outcome
     }
 
-    fn execute(&mut self, mut fx: Effects, command: &Command, shared: &mut SharedRows) -> Outcome {
+    fn execute(&mut self, mut effects: Effects, command: &Command, shared: &mut SharedRows) -> Outcome {
         // A simulation gets its commands from a state that has checked them, and changes their amounts.
-        let authentic = if fx.mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut fx) };
-        self.execute_authentic(fx, authentic.map(|()| command), shared)
+        let authentic = if effects.mode == Mode::Simulated { Ok(()) } else { self.authenticate(command, &mut effects) };
+        self.execute_authentic(effects, authentic.map(|()| command), shared)
     }
 
     /// The part of `apply` after the proof of a signed request is checked.
     pub(crate) fn execute_authentic(
         &mut self,
-        mut fx: Effects,
+        mut effects: Effects,
         command: Result<&Command, Rejection>,
         shared: &mut SharedRows,
     ) -> Outcome {
-        let reply = command.and_then(|command| self.dispatch(command, &mut fx));
-        self.follow_profiles(&mut fx);
-        self.meta.applied = fx.index;
-        self.store_blocks(&mut fx, shared);
-        Outcome { reply, writes: fx.writes, events: fx.events }
+        let reply = command.and_then(|command| self.dispatch(command, &mut effects));
+        self.follow_profiles(&mut effects);
+        self.meta.applied = effects.index;
+        self.store_blocks(&mut effects, shared);
+        Outcome { reply, writes: effects.writes, events: effects.events }
     }
 
-    fn dispatch(&mut self, command: &Command, fx: &mut Effects) -> Result<Reply, Rejection> {
-        fx.author = command.author().filter(|_| self.has(Feature::NamedOperators)).cloned();
+    fn dispatch(&mut self, command: &Command, effects: &mut Effects) -> Result<Reply, Rejection> {
+        effects.author = command.author().filter(|_| self.has(Feature::NamedOperators)).cloned();
         let is_created = self.is_created();
 
         match command {
             Command::CreateCluster(create) if !is_created => self.create_cluster(create),
             Command::CreateCluster(_) => Err(Rejection::AlreadyFounded),
             _ if !is_created => Err(Rejection::ClusterNotCreated),
-            Command::StartTerm(start) => self.start_term(start, fx),
-            Command::Join(join) => self.join(join, fx),
-            Command::Leave(leave) => self.leave(leave, fx),
-            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, fx),
-            Command::BannedHello(node) => Ok(self.note_banned_hello(*node, fx)),
-            Command::Settle(settle) => self.settle(settle, fx),
-            Command::Claim(claim) => self.claim(claim, fx),
-            Command::Owner(request) => self.apply_owner_request(request, fx),
-            Command::Approve(approval) => self.approve(approval, fx),
-            Command::Operate(operate) => self.operate(operate, fx),
-            Command::Chunk(chunk) => self.store_chunk(chunk, fx),
-            Command::Stage(stage) => self.stage(stage, fx),
-            Command::Ready(ready) => self.mark_ready(*ready, fx),
-            Command::Unready(unready) => self.mark_unready(unready, fx),
-            Command::UpdateSupers(supers) => self.update_supers(supers, fx),
-            Command::OperateIf(conditional) => self.operate_if(conditional.tag, &conditional.operate, fx),
-            Command::Restore(restore) => self.restore(restore, fx),
-            Command::Order(order) => self.order(order, fx),
-            Command::Seal(seal) => self.seal(seal, fx),
-            Command::SealStatement(seal) => self.seal_statement(seal, fx),
-            Command::Transfer(transfer) => self.transfer(transfer, fx),
-            Command::Evidence(evidence) => self.apply_evidence(evidence, fx),
-            Command::ValidatorConnected(connected) => self.mark_connected(*connected, fx),
-            Command::AddRecordFacts(facts) => self.add_record_facts(facts, fx),
-            Command::RecordsReturned(records) => self.note_returned_records(records, fx),
-            Command::RenewAttempt(renewal) => self.renew_attempt(renewal, fx),
-            Command::PolicyReadiness(readiness) => self.store_readiness(readiness, fx),
-            Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, fx),
-            Command::AdjustTime(adjust) => self.adjust_time(adjust, fx),
-            Command::SpotChecks(checks) => self.store_spot_checks(checks, fx),
+            Command::StartTerm(start) => self.start_term(start, effects),
+            Command::Join(join) => self.join(join, effects),
+            Command::Leave(leave) => self.leave(leave, effects),
+            Command::ReportOutdated(outdated) => self.mark_outdated(outdated, effects),
+            Command::BannedHello(node) => Ok(self.note_banned_hello(*node, effects)),
+            Command::Settle(settle) => self.settle(settle, effects),
+            Command::Claim(claim) => self.claim(claim, effects),
+            Command::Owner(request) => self.apply_owner_request(request, effects),
+            Command::Approve(approval) => self.approve(approval, effects),
+            Command::Operate(operate) => self.operate(operate, effects),
+            Command::Chunk(chunk) => self.store_chunk(chunk, effects),
+            Command::Stage(stage) => self.stage(stage, effects),
+            Command::Ready(ready) => self.mark_ready(*ready, effects),
+            Command::Unready(unready) => self.mark_unready(unready, effects),
+            Command::UpdateSupers(supers) => self.update_supers(supers, effects),
+            Command::OperateIf(conditional) => self.operate_if(conditional.tag, &conditional.operate, effects),
+            Command::Restore(restore) => self.restore(restore, effects),
+            Command::Order(order) => self.order(order, effects),
+            Command::Seal(seal) => self.seal(seal, effects),
+            Command::SealStatement(seal) => self.seal_statement(seal, effects),
+            Command::Transfer(transfer) => self.transfer(transfer, effects),
+            Command::Evidence(evidence) => self.apply_evidence(evidence, effects),
+            Command::ValidatorConnected(connected) => self.mark_connected(*connected, effects),
+            Command::AddRecordFacts(facts) => self.add_record_facts(facts, effects),
+            Command::RecordsReturned(records) => self.note_returned_records(records, effects),
+            Command::RenewAttempt(renewal) => self.renew_attempt(renewal, effects),
+            Command::PolicyReadiness(readiness) => self.store_readiness(readiness, effects),
+            Command::RaiseLevel(raise) => self.raise_level(raise.level, raise.now_ms, effects),
+            Command::AdjustTime(adjust) => self.adjust_time(adjust, effects),
+            Command::SpotChecks(checks) => self.store_spot_checks(checks, effects),
             Command::RecordBackup(backup) => self.record_backup(*backup),
-            Command::ValidatorAhead(ahead) => self.note_validator_ahead(ahead, fx),
-            Command::OperateOnce(once) => self.operate_once(once, fx),
+            Command::ValidatorAhead(ahead) => self.note_validator_ahead(ahead, effects),
+            Command::OperateOnce(once) => self.operate_once(once, effects),
         }
     }
 
@@ -233,14 +233,14 @@ impl State {
         Ok(Reply::Done)
     }
 
-    fn start_term(&mut self, start: &StartTerm, fx: &mut Effects) -> Result<Reply, Rejection> {
+    fn start_term(&mut self, start: &StartTerm, effects: &mut Effects) -> Result<Reply, Rejection> {
         if start.term <= self.meta.term {
             return Err(Rejection::StaleTerm { term: self.meta.term });
         }
         self.advance_time(start.now_ms);
         self.meta.term = start.term;
         self.meta.leader = Some(start.leader);
-        fx.events.push(ClusterEvent::Leader { term: start.term, leader: start.leader });
+        effects.events.push(ClusterEvent::Leader { term: start.term, leader: start.leader });
         Ok(Reply::Done)
     }
 }

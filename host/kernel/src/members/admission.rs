@@ -223,9 +223,9 @@ impl State {
     }
 
     /// Gives a new member its terms, and uses up its admission and a use of its invitation.
-    pub(super) fn apply_terms(&mut self, join: &Join, terms: Terms, fx: &mut Effects) {
+    pub(super) fn apply_terms(&mut self, join: &Join, terms: Terms, effects: &mut Effects) {
         if self.key_status(&join.node).is_some() {
-            self.set_key_status(join.node, None, fx);
+            self.set_key_status(join.node, None, effects);
         }
 
         let now_ms = self.meta.stamp_ms.max(join.now_ms);
@@ -250,7 +250,7 @@ impl State {
 
     /// Stores the owner of a member that is about to be removed. A key that has neither earned nor signed anything has no pay
     /// to protect, and keys cost nothing, so it leaves no trace.
-    pub(crate) fn remember_owner(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn remember_owner(&mut self, node: NodeId, effects: &mut Effects) {
         if !self.has(Feature::RemovedKeyKeepsOwner) {
             return;
         }
@@ -265,14 +265,14 @@ impl State {
         let owner = owner.map(|owner| OwnerKey { is_accepted: owner.is_accepted, ..OwnerKey::new(owner.key) });
         let former =
             FormerMember { removed_ms: self.meta.stamp_ms, owner, payout_address: member.payout_address().cloned() };
-        self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), fx);
+        self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), effects);
     }
 
     /// Gives a key that was a member before the owner and the payout address that it had then, whatever its terms say.
     /// The caller stores the profile.
-    pub(crate) fn restore_owner(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn restore_owner(&mut self, node: NodeId, effects: &mut Effects) {
         let Some(FormerMember { owner, payout_address, .. }) = self.former_member(&node).cloned() else { return };
-        self.change_wallet(node, |wallet| wallet.former = None, fx);
+        self.change_wallet(node, |wallet| wallet.former = None, effects);
         let Some(member) = self.members.get_mut(&node) else { return };
         if owner.is_some() || payout_address.is_some() || member.profile.owner().is_some() {
             let data = member.profile.owner.get_or_insert_default();
@@ -284,15 +284,15 @@ impl State {
         self.wallets.get(key)?.former.as_deref()
     }
 
-    pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>, fx: &mut Effects) {
-        self.change_wallet(key, |wallet| wallet.status = status.map(Box::new), fx);
+    pub(crate) fn set_key_status(&mut self, key: NodeId, status: Option<KeyStatus>, effects: &mut Effects) {
+        self.change_wallet(key, |wallet| wallet.status = status.map(Box::new), effects);
     }
 
-    pub(crate) fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), fx: &mut Effects) {
+    pub(crate) fn change_wallet(&mut self, key: NodeId, change: impl FnOnce(&mut Wallet), effects: &mut Effects) {
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(key).or_insert(empty);
         change(wallet);
-        fx.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
+        effects.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
     }
 
     pub(crate) fn check_terms(&self, node: Option<&NodeId>, terms: &Terms) -> Result<(), Rejection> {
@@ -319,7 +319,7 @@ impl State {
         &mut self,
         (digest, valid_ms, uses, terms): (Digest, u64, u32, &Terms),
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_terms(None, terms)?;
         let (what, max) =
@@ -330,7 +330,7 @@ impl State {
 
         let text = format!("issued for {}{}", pluralize(&uses, "follower", "followers"), terms.describe());
         let invitation = Some(Invitation { uses, used: 0, terms: terms.clone() });
-        self.add_permit((digest, TrustedRole::Follower, valid_ms), (invitation, text), decision, fx)
+        self.add_permit((digest, TrustedRole::Follower, valid_ms), (invitation, text), decision, effects)
     }
 
     fn check_statuses_capacity(&self, node: &NodeId) -> Result<(), Rejection> {
@@ -351,7 +351,7 @@ impl State {
         node: NodeId,
         terms: &Terms,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_terms(Some(&node), terms)?;
         let is_expelled = self.check_key(&node) == Err(AdmissionError::Expelled);
@@ -378,16 +378,21 @@ impl State {
             return Ok(Reply::Changed { count: 0 });
         }
         self.check_statuses_capacity(&node)?;
-        self.set_key_status(node, if is_member { None } else { Some(status) }, fx);
+        self.set_key_status(node, if is_member { None } else { Some(status) }, effects);
 
         let from = if is_expelled { "expelled" } else { "" }.into();
         let to = format!("admitted{}", terms.describe());
-        decision.log_change(ChangeSubject::Admission(node, terms.describe()), from, to, fx);
+        decision.log_change(ChangeSubject::Admission(node, terms.describe()), from, to, effects);
         Ok(Reply::Changed { count: 1 })
     }
 
     /// Refuses a key until an admin admits it. A member leaves the queue at the next settlement, and can still claim its points.
-    pub(crate) fn expel(&mut self, node: NodeId, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn expel(
+        &mut self,
+        node: NodeId,
+        decision: Decision<'_>,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         match self.check_key(&node) {
             Err(AdmissionError::Expelled) => return Ok(Reply::Changed { count: 0 }),
             checked => checked.map_err(Rejection::Admission)?,
@@ -398,9 +403,9 @@ impl State {
 
         self.check_statuses_capacity(&node)?;
         let status = KeyStatus::Expelled { time_ms: decision.now_ms, reason: decision.reason.to_string() };
-        self.set_key_status(node, Some(status), fx);
-        self.dequeue(node, fx);
-        decision.log_change(ChangeSubject::Expulsion(node), String::new(), "expelled".into(), fx);
+        self.set_key_status(node, Some(status), effects);
+        self.dequeue(node, effects);
+        decision.log_change(ChangeSubject::Expulsion(node), String::new(), "expelled".into(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 }

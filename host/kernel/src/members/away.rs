@@ -51,7 +51,7 @@ impl State {
     }
 
     /// Counts a round, before its settlement changes the queue.
-    pub(crate) fn count_time_away(&mut self, record: &RoundRecord, fx: &mut Effects) {
+    pub(crate) fn count_time_away(&mut self, record: &RoundRecord, effects: &mut Effects) {
         if self.members.len() == self.queue.len() || !self.has(Feature::TimeAway) {
             return;
         }
@@ -64,7 +64,7 @@ impl State {
         for node in changed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.hot.away = member.hot.away.toggled(clock_ms);
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
 
         let could_return = !record.guard_result.is_suspect() && self.check_queue_capacity(false, false).is_ok();

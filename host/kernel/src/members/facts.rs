@@ -138,7 +138,7 @@ impl State {
     }
 
     /// Stores the facts of a round, and the outages that follow from them. Call this before the settlement changes any member.
-    pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
+    pub(crate) fn note_facts(&mut self, report: &Report, record: &mut RoundRecord, effects: &mut Effects) {
         if !self.has(Feature::RoundFacts) {
             return;
         }
@@ -163,7 +163,7 @@ impl State {
 
             if records_outages && (!is_up || member.profile.open_outages().is_some()) {
                 let round = MemberRound { node, member, facts, report, at: queued.len(), now_ms: record.now_ms };
-                outages.extend(self.next_outages(round, fx).map(|next| (*node, next)));
+                outages.extend(self.next_outages(round, effects).map(|next| (*node, next)));
             }
 
             let mut served_ms = record.now_ms;
@@ -191,7 +191,7 @@ impl State {
         }
 
         if records_outages {
-            self.store_outages(outages, fx);
+            self.store_outages(outages, effects);
             recorded.all = Some(all);
         }
 

@@ -42,7 +42,7 @@ impl State {
         matches!(queue_state, Some(QueueState::Queued | QueueState::Entering))
     }
 
-    pub(crate) fn leave(&mut self, leave: &Leave, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn leave(&mut self, leave: &Leave, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(leave.now_ms);
         let can_leave = self.can_leave(&leave.node);
         let member = self.members.get_mut(&leave.node).ok_or(Rejection::UnknownNode)?;
@@ -60,8 +60,8 @@ impl State {
             member.hot.queue_state = QueueState::Leaving;
         }
 
-        fx.store_profile(leave.node, member);
-        fx.store_hot(member.profile.number);
+        effects.store_profile(leave.node, member);
+        effects.store_hot(member.profile.number);
         Ok(Reply::Done)
     }
 }

@@ -92,10 +92,10 @@ fn place_of(profile: &Profile) -> Option<Arc<str>> {
 
 impl State {
     /// Updates the index after a command, and passes the counts of former owners to the new ones.
-    pub(crate) fn follow_profiles(&mut self, fx: &mut Effects) {
-        let handovers: Vec<_> = fx.writes.iter().filter_map(|row| self.member_index.update(row)).collect();
+    pub(crate) fn follow_profiles(&mut self, effects: &mut Effects) {
+        let handovers: Vec<_> = effects.writes.iter().filter_map(|row| self.member_index.update(row)).collect();
         for (old, new) in handovers {
-            self.inherit_usage(old, new, fx);
+            self.inherit_usage(old, new, effects);
         }
     }
 

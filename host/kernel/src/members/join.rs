@@ -231,7 +231,7 @@ impl State {
         Ok(())
     }
 
-    pub(crate) fn join(&mut self, join: &Join, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn join(&mut self, join: &Join, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(join.now_ms);
         self.check_join(join)?;
         let terms = self.terms_for(join).map_err(Rejection::Admission)?.cloned();
@@ -251,10 +251,10 @@ impl State {
             self.add_member(join, group, now_ms);
         }
         if let Some(terms) = terms {
-            self.apply_terms(join, terms, fx);
+            self.apply_terms(join, terms, effects);
         }
         if new {
-            self.restore_owner(join.node, fx);
+            self.restore_owner(join.node, effects);
         }
 
         let Some(member) = self.members.get_mut(&join.node) else { return Err(Rejection::UnknownNode) };
@@ -272,8 +272,8 @@ impl State {
             }
             QueueState::Out | QueueState::OutOutdated => member.hot.queue_state = QueueState::Entering,
         }
-        fx.store_profile(join.node, member);
-        fx.store_hot(number);
+        effects.store_profile(join.node, member);
+        effects.store_hot(number);
 
         if was_out {
             let entering = match &mut self.meta.restored {
@@ -281,7 +281,7 @@ impl State {
                 Some(_) | None => &mut self.meta.joins,
             };
             *entering = entering.saturating_add(1);
-            self.end_ban(join.node, now_ms, fx);
+            self.end_ban(join.node, now_ms, effects);
         }
         Ok(Reply::Joined { new })
     }
@@ -365,7 +365,11 @@ impl State {
         }
     }
 
-    pub(crate) fn mark_outdated(&mut self, outdated: &ReportOutdated, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn mark_outdated(
+        &mut self,
+        outdated: &ReportOutdated,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(outdated.now_ms);
         let node = outdated.node;
         let version = outdated.version;
@@ -395,8 +399,8 @@ impl State {
             QueueState::Entering | QueueState::Out | QueueState::OutOutdated => QueueState::OutOutdated,
         };
 
-        fx.store_profile(node, member);
-        fx.store_hot(member.profile.number);
+        effects.store_profile(node, member);
+        effects.store_hot(member.profile.number);
         Ok(Reply::Done)
     }
 }

@@ -259,22 +259,22 @@ impl State {
         node: NodeId,
         changes: &[(String, String)],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let before = self.members.get(&node).ok_or_else(|| self.no_member(&node))?.own_labels();
         let after = before.with(changes.iter().map(|(key, value)| (key.as_str(), value.as_str())), self.meta.level)?;
         if after == before {
             return Ok(Reply::Changed { count: 0 });
         }
-        decision.log_change(ChangeSubject::Labels(node), before.to_string(), after.to_string(), fx);
-        self.store_labels(node, after, fx);
+        decision.log_change(ChangeSubject::Labels(node), before.to_string(), after.to_string(), effects);
+        self.store_labels(node, after, effects);
         Ok(Reply::Changed { count: 1 })
     }
 
-    fn store_labels(&mut self, node: NodeId, labels: Labels, fx: &mut Effects) {
+    fn store_labels(&mut self, node: NodeId, labels: Labels, effects: &mut Effects) {
         if let Some(member) = self.members.get_mut(&node) {
             member.profile.labels = Some(labels).filter(|labels| !labels.is_empty());
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
     }
 }

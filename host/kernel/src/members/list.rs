@@ -134,14 +134,14 @@ impl State {
     }
 
     /// Does for listed members what a hello does for others: after a sync, a ban, an expulsion or a restore, they enter the queue.
-    pub(super) fn queue_listed_members(&mut self, fx: &mut Effects) {
+    pub(super) fn queue_listed_members(&mut self, effects: &mut Effects) {
         if self.members.len() == self.queue.len() {
             return;
         }
 
         let entering = self.members.iter().filter(|(node, member)| self.enters_from_list(node, member));
         for node in entering.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.end_ban(node, self.meta.stamp_ms, fx);
+            self.end_ban(node, self.meta.stamp_ms, effects);
             if let Some(member) = self.members.get_mut(&node) {
                 member.hot.queue_state = QueueState::Entering;
             }
@@ -154,14 +154,18 @@ impl State {
         node: NodeId,
         owner: NodeId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if !self.check_first_owner(&node, &owner)? {
             return Ok(Reply::Changed { count: 0 });
         }
-        self.set_owner(node, owner, fx);
-        decision.log_change(ChangeSubject::FirstOwner(node), String::new(), owner.to_string(), fx);
-        fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::OwnerSet(owner) });
+        self.set_owner(node, owner, effects);
+        decision.log_change(ChangeSubject::FirstOwner(node), String::new(), owner.to_string(), effects);
+        effects.events.push(ClusterEvent::Owner {
+            node,
+            now_ms: decision.now_ms,
+            change: OwnerChange::OwnerSet(owner),
+        });
         Ok(Reply::Changed { count: 1 })
     }
 

@@ -261,25 +261,25 @@ impl Outages {
     }
 
     /// Moves the ended outages to history, unless the member has used up its rows of this day.
-    fn store_within_limit(&mut self, node: &NodeId, member: &Member, now_ms: u64, fx: &mut Effects) {
+    fn store_within_limit(&mut self, node: &NodeId, member: &Member, now_ms: u64, effects: &mut Effects) {
         let day = now_ms / DAY_MS;
         let rows = if day == self.day { self.rows } else { 0 };
         if self.surplus.is_some() && rows < OUTAGES_PER_DAY {
             self.day = day;
             self.rows = rows + 1;
-            self.store(node, member, now_ms, fx);
+            self.store(node, member, now_ms, effects);
         }
     }
 
-    fn store(&mut self, node: &NodeId, member: &Member, now_ms: u64, fx: &mut Effects) {
+    fn store(&mut self, node: &NodeId, member: &Member, now_ms: u64, effects: &mut Effects) {
         let Some(outage) = self.surplus.take() else { return };
-        fx.writes.push(RowWrite::Outage(Box::new(OutageRow {
-            index: fx.index,
+        effects.writes.push(RowWrite::Outage(Box::new(OutageRow {
+            index: effects.index,
             number: member.profile.number,
             node: *node,
             name: member.profile.name.clone(),
             outage,
-            previous: self.last_row.replace(fx.index),
+            previous: self.last_row.replace(effects.index),
             stored_ms: now_ms,
         })));
     }
@@ -296,10 +296,10 @@ impl Member {
     }
 
     /// Stores the open outages of a member that is being forgotten.
-    pub(crate) fn close_outages(&self, node: &NodeId, now_ms: u64, fx: &mut Effects) {
+    pub(crate) fn close_outages(&self, node: &NodeId, now_ms: u64, effects: &mut Effects) {
         let Some(mut outages) = self.profile.open_outages().cloned() else { return };
         outages.end(now_ms);
-        outages.store(node, self, now_ms, fx);
+        outages.store(node, self, now_ms, effects);
     }
 }
 
@@ -317,7 +317,7 @@ pub(super) struct MemberRound<'a> {
 
 impl State {
     /// A member's outages after a round; `None` if they stay as they are. Writes those that have ended.
-    pub(super) fn next_outages(&self, round: MemberRound<'_>, fx: &mut Effects) -> Option<Outages> {
+    pub(super) fn next_outages(&self, round: MemberRound<'_>, effects: &mut Effects) -> Option<Outages> {
         let MemberRound { node, member, now_ms, .. } = round;
         if self.is_disputed_by_spot_check(round) {
             return None;
@@ -348,15 +348,15 @@ impl State {
         if round.facts.condition == Condition::Down {
             outages.banned_hello = None;
         }
-        outages.store_within_limit(node, member, now_ms, fx);
+        outages.store_within_limit(node, member, now_ms, effects);
         if before == Some(&outages) { None } else { Some(outages) }
     }
 
-    pub(super) fn store_outages(&mut self, changed: Vec<(NodeId, Outages)>, fx: &mut Effects) {
+    pub(super) fn store_outages(&mut self, changed: Vec<(NodeId, Outages)>, effects: &mut Effects) {
         for (node, outages) in changed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.profile.outages = Some(Box::new(outages));
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
     }
 

@@ -409,7 +409,11 @@ impl State {
         }
     }
 
-    pub(crate) fn apply_owner_request(&mut self, request: &OwnerRequest, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn apply_owner_request(
+        &mut self,
+        request: &OwnerRequest,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(request.now_ms);
         let Some(change) = self.check_owner_request(request)? else { return Ok(Reply::Done) };
 
@@ -452,36 +456,36 @@ impl State {
             | OwnerChange::OperatorMaintenanceDeclared(_)
             | OwnerChange::OperatorMaintenanceEnded(_) => {}
         }
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
 
         if let OwnerChange::OwnerSet(key) = change {
-            self.set_owner(node, key, fx);
+            self.set_owner(node, key, effects);
         }
         if let OwnerChange::KeyAnnounced(new_key) = change {
             // The new key is a member only if it has joined as a duplicate after a restore.
-            self.dequeue(new_key, fx);
+            self.dequeue(new_key, effects);
         }
         if let OwnerChange::Retired(retirement) = &change {
-            self.dequeue(node, fx);
+            self.dequeue(node, effects);
             if retirement.paid > Points::ZERO {
-                self.claim_earned(node, "the node was retired", fx);
+                self.claim_earned(node, "the node was retired", effects);
             }
         }
 
-        fx.events.push(ClusterEvent::Owner { node, now_ms, change });
+        effects.events.push(ClusterEvent::Owner { node, now_ms, change });
         Ok(Reply::Done)
     }
 
     /// Takes a member out of the queue as a goodbye does, but without the limit of goodbyes.
-    pub(crate) fn dequeue(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn dequeue(&mut self, node: NodeId, effects: &mut Effects) {
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.hot.queue_state == QueueState::Entering {
             self.meta.release_join(member);
         }
         member.hot.queue_state = if member.hot.queue_state.is_queued() { QueueState::Leaving } else { QueueState::Out };
         member.hot.left_at = self.meta.settled;
-        fx.store_hot(member.profile.number);
-        fx.events.push(ClusterEvent::Disconnect(Vec::from([node])));
+        effects.store_hot(member.profile.number);
+        effects.events.push(ClusterEvent::Disconnect(Vec::from([node])));
     }
 }
 

@@ -66,8 +66,8 @@ impl State {
     }
 
     /// Moves members in and out of the queue, and forgets members that left long ago.
-    pub(crate) fn update_queue(&mut self, round: RoundId, fx: &mut Effects) {
-        self.queue_listed_members(fx);
+    pub(crate) fn update_queue(&mut self, round: RoundId, effects: &mut Effects) {
+        self.queue_listed_members(effects);
         let rule = self.queue_rule(round);
         let confirmed_ms = self.meta.confirmed_ms();
         let mut queue = Vec::with_capacity(self.queue.len() + self.meta.joins as usize);
@@ -111,40 +111,40 @@ impl State {
 
             if after != before || hot.is_overridden {
                 (hot.queue_state, hot.is_overridden) = (after, false);
-                fx.store_hot(member.profile.number);
+                effects.store_hot(member.profile.number);
             }
         }
 
         for node in forgotten {
-            self.forget_member(node, fx);
+            self.forget_member(node, effects);
         }
         for node in served_bans {
-            self.end_ban(node, self.meta.stamp_ms, fx);
+            self.end_ban(node, self.meta.stamp_ms, effects);
         }
 
         self.queue = queue.into();
         if !disconnected.is_empty() {
-            fx.events.push(ClusterEvent::Disconnect(disconnected));
+            effects.events.push(ClusterEvent::Disconnect(disconnected));
         }
     }
 
     /// Deletes all rows of a member, except for its wallet.
-    pub(crate) fn forget_member(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn forget_member(&mut self, node: NodeId, effects: &mut Effects) {
         if self.has(Feature::RemovalToWallet) {
-            self.move_to_wallet(node, fx);
+            self.move_to_wallet(node, effects);
         }
-        self.end_ownership(node, fx);
+        self.end_ownership(node, effects);
 
         let Some(member) = self.members.remove(&node) else { return };
         let number = member.profile.number;
-        member.close_outages(&node, self.meta.stamp_ms, fx);
+        member.close_outages(&node, self.meta.stamp_ms, effects);
         self.numbers.remove(&number);
         self.leave_network_group(network(&member.profile.ip), number);
 
-        fx.writes.push(RowWrite::Profile(node, None));
-        fx.store_hot(number);
+        effects.writes.push(RowWrite::Profile(node, None));
+        effects.store_hot(number);
         for slot in Slot::ALL {
-            self.clear_memories(slot, number, fx);
+            self.clear_memories(slot, number, effects);
         }
     }
 

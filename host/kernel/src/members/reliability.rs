@@ -195,7 +195,7 @@ fn counted_presence(member: &Member, round: RoundId, grace_rounds: u64, level: F
 
 impl State {
     /// Counts a round, before its settlement changes the queue.
-    pub(crate) fn count_uptime(&mut self, record: &RoundRecord, fx: &mut Effects) {
+    pub(crate) fn count_uptime(&mut self, record: &RoundRecord, effects: &mut Effects) {
         if !self.has(Feature::Reliability) {
             return;
         }
@@ -210,7 +210,7 @@ impl State {
                 && record.now_ms < jump.at_ms.saturating_add(CLOCK_STEADY_MS)
         };
         if hour > calendar.hour && !self.meta.jumps().last().is_some_and(is_new_and_far) {
-            self.begin_hour(&mut calendar, hour, fx);
+            self.begin_hour(&mut calendar, hour, effects);
         }
 
         if !record.guard_result.is_suspect() {
@@ -220,7 +220,7 @@ impl State {
                 if tally.presence != presence {
                     let (Uptime { up, down }, last_known) = tally.total(calendar.rounds);
                     member.hot.tally = Some(Tally { presence, since: calendar.rounds, up, down, last_known });
-                    fx.store_hot(member.profile.summary().number);
+                    effects.store_hot(member.profile.summary().number);
                 }
             }
             calendar.rounds = calendar.rounds.saturating_add(1);
@@ -229,14 +229,14 @@ impl State {
     }
 
     /// Moves each member's tally into its past, and drops the past of members that were removed.
-    fn begin_hour(&mut self, calendar: &mut Calendar, hour: u64, fx: &mut Effects) {
+    fn begin_hour(&mut self, calendar: &mut Calendar, hour: u64, effects: &mut Effects) {
         let mut totals = Vec::with_capacity(self.members.len());
         for member in self.members.values_mut() {
             let Some(tally) = &mut member.hot.tally else { continue };
             totals.push((member.profile.summary().number, tally.total(calendar.rounds)));
             let empty = Tally { presence: tally.presence, ..Tally::default() };
             if core::mem::replace(tally, empty) != empty {
-                fx.store_hot(member.profile.summary().number);
+                effects.store_hot(member.profile.summary().number);
             }
         }
         totals.sort_unstable_by_key(|(number, _)| *number);
@@ -253,11 +253,11 @@ impl State {
             });
 
             let rows: Arc<PastBlock> = Arc::new(rows.collect());
-            fx.writes.push(RowWrite::Pasts(block, Some(Arc::clone(&rows))));
+            effects.writes.push(RowWrite::Pasts(block, Some(Arc::clone(&rows))));
             self.pasts.insert(block, rows);
         }
 
-        fx.writes.extend(old_blocks.into_keys().map(|block| RowWrite::Pasts(block, None)));
+        effects.writes.extend(old_blocks.into_keys().map(|block| RowWrite::Pasts(block, None)));
         calendar.begin_hour(hour, totals.iter().any(|(_, (_, presence))| *presence == Presence::Up));
     }
 }

@@ -85,15 +85,15 @@ impl State {
         &mut self,
         node: NodeId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let member = self.members.get(&node).ok_or_else(|| self.no_member(&node))?;
         if let Some(why) = self.removal_obstacle(member) {
             return Err(Rejection::NotRemovable { why });
         }
         let from = describe_absence(member, self.meta.settled);
-        self.forget_member(node, fx);
-        decision.log_change(ChangeSubject::Removal(node), from, "removed".into(), fx);
+        self.forget_member(node, effects);
+        decision.log_change(ChangeSubject::Removal(node), from, "removed".into(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -102,11 +102,11 @@ impl State {
         &mut self,
         days: u64,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let nodes: Vec<NodeId> = self.absent_members(days).take(REMOVED_MEMBERS).collect();
         for node in &nodes {
-            self.forget_member(*node, fx);
+            self.forget_member(*node, effects);
         }
 
         let count = nodes.len() as u64;
@@ -116,7 +116,7 @@ impl State {
                 1 => "absent for 1 day".into(),
                 _ => format!("absent for {days} days"),
             };
-            decision.log_change(ChangeSubject::RemovalOfAbsent(count), absent, format!("{count} removed"), fx);
+            decision.log_change(ChangeSubject::RemovalOfAbsent(count), absent, format!("{count} removed"), effects);
         }
         Ok(Reply::Changed { count })
     }

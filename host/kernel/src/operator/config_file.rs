@@ -320,9 +320,9 @@ impl State {
     }
 
     /// Refuses an operation of a config file whose edit is no longer pending.
-    pub(crate) fn require_pending_edit(&self, operate: &Operate, fx: &Effects) -> Result<(), Rejection> {
+    pub(crate) fn require_pending_edit(&self, operate: &Operate, effects: &Effects) -> Result<(), Rejection> {
         // A simulation gets only the operations that the real cluster has accepted.
-        if operate.by != AuthMethod::File || fx.mode == Mode::Simulated {
+        if operate.by != AuthMethod::File || effects.mode == Mode::Simulated {
             return Ok(());
         }
 
@@ -362,7 +362,7 @@ impl State {
     }
 
     /// After a restore, the backup's settings and policies apply, and not those of the file on the restoring machine.
-    pub(crate) fn forget_all_files(&mut self, fx: &mut Effects) {
+    pub(crate) fn forget_all_files(&mut self, effects: &mut Effects) {
         self.meta.file_owner = None;
         if !self.has(Feature::ConfigFileReports) {
             return;
@@ -373,7 +373,7 @@ impl State {
         for slot in Slot::ALL {
             let row = &mut self.slot_mut(slot).row;
             if row.file_policy.take().is_some() {
-                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
         }
     }

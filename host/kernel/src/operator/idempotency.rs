@@ -68,20 +68,20 @@ impl State {
     }
 
     /// Applies an operator's decision, unless it was applied before with the same key.
-    pub(crate) fn operate_once(&mut self, once: &OperateOnce, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn operate_once(&mut self, once: &OperateOnce, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(once.operate.now_ms);
-        self.drop_expired_answers(fx);
+        self.drop_expired_answers(effects);
         if let Some(answered) = self.answered_request(&once.key) {
             return answered.reply_to(once.request);
         }
 
         let settled = self.meta.settled;
         let reply = match once.tag {
-            Some(tag) => self.operate_if(tag, &once.operate, fx)?,
-            None => self.operate(&once.operate, fx)?,
+            Some(tag) => self.operate_if(tag, &once.operate, effects)?,
+            None => self.operate(&once.operate, effects)?,
         };
 
-        self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, fx);
+        self.drop_answered_requests(|_, count| count >= ANSWERED_REQUESTS, effects);
         let undone_by_restore = once.operate.operation.properties().after_restore == AfterRestore::Undone;
         let answered = AnsweredRequest {
             key: once.key,
@@ -91,35 +91,35 @@ impl State {
             reply: reply.clone(),
             undone_by_restore,
         };
-        fx.writes.push(RowWrite::Answered(fx.index, Some(answered.clone())));
-        self.answered_requests.insert(fx.index, answered);
+        effects.writes.push(RowWrite::Answered(effects.index, Some(answered.clone())));
+        self.answered_requests.insert(effects.index, answered);
         Ok(reply)
     }
 
-    pub(crate) fn drop_expired_answers(&mut self, fx: &mut Effects) {
+    pub(crate) fn drop_expired_answers(&mut self, effects: &mut Effects) {
         let confirmed_ms = self.meta.confirmed_ms();
-        self.drop_answered_requests(|oldest, _| oldest.has_expired(confirmed_ms), fx);
+        self.drop_answered_requests(|oldest, _| oldest.has_expired(confirmed_ms), effects);
     }
 
     /// Drops the answers about changes that a restore undoes.
-    pub(crate) fn drop_undone_requests(&mut self, fx: &mut Effects) {
+    pub(crate) fn drop_undone_requests(&mut self, effects: &mut Effects) {
         self.answered_requests.retain(|index, answered| {
             if answered.undone_by_restore {
-                fx.writes.push(RowWrite::Answered(*index, None));
+                effects.writes.push(RowWrite::Answered(*index, None));
             }
             !answered.undone_by_restore
         });
     }
 
     /// Drops the oldest answer as long as `must_drop` returns `true` for it and the number of answers.
-    fn drop_answered_requests(&mut self, must_drop: impl Fn(&AnsweredRequest, usize) -> bool, fx: &mut Effects) {
+    fn drop_answered_requests(&mut self, must_drop: impl Fn(&AnsweredRequest, usize) -> bool, effects: &mut Effects) {
         while let Some((index, oldest)) = self.answered_requests.first_key_value() {
             let index = *index;
             if !must_drop(oldest, self.answered_requests.len()) {
                 break;
             }
             self.answered_requests.remove(&index);
-            fx.writes.push(RowWrite::Answered(index, None));
+            effects.writes.push(RowWrite::Answered(index, None));
         }
     }
 }

@@ -125,21 +125,21 @@ impl State {
         &mut self,
         request: &WindowRequest,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let Decision { reason, now_ms, .. } = decision;
         let (window, changed) = self.plan_maintenance(request, reason, now_ms)?;
 
         let count = changed.len() as u64;
-        log_change(&changed, Some(window), decision, fx);
+        log_change(&changed, Some(window), decision, effects);
 
         let mut changes = Vec::new();
         for (node, windows) in changed {
-            self.set_operator_windows(node, windows, fx);
+            self.set_operator_windows(node, windows, effects);
             let declared = OperatorWindow { window, reason: reason.into() };
             changes.push((node, OwnerChange::OperatorMaintenanceDeclared(declared)));
         }
-        announce(changes, now_ms, fx);
+        announce(changes, now_ms, effects);
         Ok(Reply::Maintenance { count, window })
     }
 
@@ -192,13 +192,13 @@ impl State {
         nodes: &[NodeId],
         choice: WindowChoice,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let now_ms = decision.now_ms;
         let changed = self.plan_maintenance_end(nodes, choice, now_ms)?;
 
         let count = changed.len() as u64;
-        log_change(&changed, None, decision, fx);
+        log_change(&changed, None, decision, effects);
 
         let mut changes = Vec::new();
         for (node, windows) in changed {
@@ -207,9 +207,9 @@ impl State {
                 let ended = OperatorWindow { window: ended.window, reason: decision.reason.into() };
                 changes.push((node, OwnerChange::OperatorMaintenanceEnded(ended)));
             }
-            self.set_operator_windows(node, windows, fx);
+            self.set_operator_windows(node, windows, effects);
         }
-        announce(changes, now_ms, fx);
+        announce(changes, now_ms, effects);
         Ok(Reply::Changed { count })
     }
 
@@ -218,28 +218,28 @@ impl State {
         &mut self,
         node: NodeId,
         windows: Vec<OperatorWindow>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         member.profile.operator_windows = Some(windows).filter(|windows| !windows.is_empty());
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
         true
     }
 }
 
 /// Adds an event for each change, unless their number would displace other events. The change log's event always remains.
-fn announce(changes: Vec<(NodeId, OwnerChange)>, now_ms: u64, fx: &mut Effects) {
+fn announce(changes: Vec<(NodeId, OwnerChange)>, now_ms: u64, effects: &mut Effects) {
     if changes.len() <= MAINTENANCE_EVENTS {
-        fx.events.extend(changes.into_iter().map(|(node, change)| ClusterEvent::Owner { node, now_ms, change }));
+        effects.events.extend(changes.into_iter().map(|(node, change)| ClusterEvent::Owner { node, now_ms, change }));
     }
 }
 
 /// Writes one line for all members. `declared` is `None` for an end.
-fn log_change(changed: &ChangedWindows, declared: Option<Window>, decision: Decision<'_>, fx: &mut Effects) {
+fn log_change(changed: &ChangedWindows, declared: Option<Window>, decision: Decision<'_>, effects: &mut Effects) {
     let subject = match changed.as_slice() {
         [] => return,
         [(node, _)] => ChangeSubject::Maintenance(*node, declared),
         several => ChangeSubject::MaintenanceOfSeveral(several.len() as u64, declared),
     };
-    decision.log_change(subject, String::new(), declared.map_or_else(|| "ended".into(), Window::describe), fx);
+    decision.log_change(subject, String::new(), declared.map_or_else(|| "ended".into(), Window::describe), effects);
 }

@@ -136,8 +136,9 @@ impl State {
     }
 
     /// The named operator whose token limits the tokens that the current command creates.
-    pub(crate) fn creator(&self, fx: &Effects) -> Option<&NamedOperator> {
-        let (name, _) = fx.author.as_ref()?.operator.as_ref().filter(|_| self.has(Feature::TokensEndWithCreator))?;
+    pub(crate) fn creator(&self, effects: &Effects) -> Option<&NamedOperator> {
+        let (name, _) =
+            effects.author.as_ref()?.operator.as_ref().filter(|_| self.has(Feature::TokensEndWithCreator))?;
         self.operators().find(|operator| operator.name == *name)
     }
 
@@ -146,7 +147,7 @@ impl State {
         &mut self,
         (name, role, digest, valid_ms): (&str, OperatorRole, Digest, Option<u64>),
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if !is_name(name) {
             return Err(Rejection::Malformed { what: "the name: use at most 32 characters of a-z, 0-9 and -".into() });
@@ -156,9 +157,9 @@ impl State {
         }
 
         let is_new_token = self.operators().all(|other| other.digest != digest);
-        let own = self.creator(fx).filter(|author| author.name == name && author.role == role);
+        let own = self.creator(effects).filter(|author| author.name == name && author.role == role);
         if let Some(own) = own.filter(|_| is_new_token && self.has(Feature::TokenRenewal)).cloned() {
-            return self.renew_operator(own, (digest, valid_ms), decision, fx);
+            return self.renew_operator(own, (digest, valid_ms), decision, effects);
         }
 
         let now_ms = decision.now_ms;
@@ -173,7 +174,8 @@ impl State {
             return Err(Rejection::Full { what: format!("the list of operators: at most {OPERATORS}; revoke one") });
         }
 
-        let (creator, latest_ms) = self.creator(fx).map(|creator| (creator.name.clone(), creator.expires_ms)).unzip();
+        let (creator, latest_ms) =
+            self.creator(effects).map(|creator| (creator.name.clone(), creator.expires_ms)).unzip();
         let asked_ms = valid_ms.map(|valid_ms| now_ms.saturating_add(valid_ms));
         let expires_ms = asked_ms.into_iter().chain(latest_ms.flatten()).min();
 
@@ -181,7 +183,7 @@ impl State {
         all.retain(|other| other.name != name);
         all.push(NamedOperator { name: name.into(), role, digest, added_ms: now_ms, expires_ms, creator });
         all.sort_by(|a, b| a.name.cmp(&b.name));
-        decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), fx);
+        decision.log_change(ChangeSubject::OperatorAdded(name.into()), String::new(), role.name().into(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -191,7 +193,7 @@ impl State {
         old: NamedOperator,
         (digest, valid_ms): (Digest, Option<u64>),
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let creator = self.operators().find(|other| Some(&other.name) == old.creator.as_ref());
         let latest_ms = creator.and_then(|creator| creator.expires_ms);
@@ -206,7 +208,7 @@ impl State {
         }
 
         let role = old.role.name();
-        decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), fx);
+        decision.log_change(ChangeSubject::OperatorAdded(old.name.clone()), role.into(), role.into(), effects);
         if let Some(row) = self.meta.operators.iter_mut().flatten().find(|row| row.name == old.name) {
             *row = NamedOperator { digest, added_ms, expires_ms, ..old };
         }
@@ -218,7 +220,7 @@ impl State {
         &mut self,
         name: &str,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let first = self.operators().find(|operator| operator.name == name).cloned();
         let mut revoked = Vec::from([first.ok_or(Rejection::Operator(OperatorError::UnknownName))?]);
@@ -229,10 +231,15 @@ impl State {
                 all.retain(|operator| operator.name != name);
                 all.is_empty()
             });
-            decision.log_change(ChangeSubject::OperatorRevoked(name.clone()), role.name().into(), "revoked".into(), fx);
+            decision.log_change(
+                ChangeSubject::OperatorRevoked(name.clone()),
+                role.name().into(),
+                "revoked".into(),
+                effects,
+            );
 
             let name = Some(name);
-            self.revoke_permits(|permit| permit.creator == name, decision, fx);
+            self.revoke_permits(|permit| permit.creator == name, decision, effects);
             revoked.extend(self.operators().filter(|operator| operator.creator == name).cloned());
             count += 1;
         }

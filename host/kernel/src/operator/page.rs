@@ -107,7 +107,7 @@ impl State {
         &mut self,
         change: &PageChange,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let before = self.meta.page.clone().unwrap_or_default();
         let new_or = |new: &Option<String>, old: &String| match new {
@@ -129,7 +129,12 @@ impl State {
 
         let mut count = 0;
         for ((name, from), (_, to)) in before.texts().into_iter().zip(page.texts()).filter(|(old, new)| old != new) {
-            decision.log_change(ChangeSubject::Page(name.into()), from.replace('\n', " "), to.replace('\n', " "), fx);
+            decision.log_change(
+                ChangeSubject::Page(name.into()),
+                from.replace('\n', " "),
+                to.replace('\n', " "),
+                effects,
+            );
             count += 1;
         }
 

@@ -78,13 +78,13 @@ impl State {
         &mut self,
         expected: Digest,
         operate: &Operate,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         match self.tag_for(&operate.operation) {
             Some(tag) if tag != expected => Err(Rejection::Changed { tag }),
-            Some(_) => self.operate(operate, fx),
+            Some(_) => self.operate(operate, effects),
             // An unknown member has no tag. `operate` rejects the decision with the reason.
-            None if self.target_of(&operate.operation).is_some() => self.operate(operate, fx),
+            None if self.target_of(&operate.operation).is_some() => self.operate(operate, effects),
             None => Err(Rejection::Malformed { what: "the tag: this operation does not accept one".into() }),
         }
     }

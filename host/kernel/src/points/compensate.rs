@@ -178,14 +178,14 @@ impl State {
         lines: &[Compensation],
         key: Option<Digest>,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let sum = self.check_compensation(lines, key)?;
         for line in lines {
             let Some(member) = self.members.get_mut(&line.node) else { continue };
             let paid = self.meta.issue(&mut member.hot, line.points);
-            fx.store_hot(member.profile.number);
-            fx.add_line(LedgerLine {
+            effects.store_hot(member.profile.number);
+            effects.add_line(LedgerLine {
                 round: line.round,
                 reason: line.reason.clone(),
                 ..self.ledger_line(
@@ -198,17 +198,17 @@ impl State {
             });
         }
 
-        self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(fx.index);
-        self.add_paid_lines(lines.iter().map(PaidLine::of), fx);
+        self.meta.last_credit = self.has(Feature::PayoutDigest).then_some(effects.index);
+        self.add_paid_lines(lines.iter().map(PaidLine::of), effects);
         if let Some(key) = key {
-            self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, fx);
+            self.add_paid_key(PaidKey { key, round: self.meta.settled, now_ms: decision.now_ms }, effects);
         }
 
         let has_singular = self.has(Feature::SingularNouns);
         let points = if has_singular && sum == Points(1) { "point" } else { "points" };
         let rows = if has_singular && lines.len() == 1 { "line" } else { "lines" };
         let to = format!("{sum} {points} in {} {rows}", lines.len());
-        decision.log_change(ChangeSubject::Compensation, String::new(), to, fx);
+        decision.log_change(ChangeSubject::Compensation, String::new(), to, effects);
         Ok(Reply::Changed { count: lines.len() as u64 })
     }
 }

@@ -124,7 +124,7 @@ impl State {
     /// up its sequence number. A claim that has expired, has an old sequence number or cannot be paid costs nothing and
     /// uses up no sequence number. The number of claims of a key between two settlements is limited, because an
     /// over-claim of a key without points costs nothing but is stored for ever.
-    pub(crate) fn claim(&mut self, claim: &Claim, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn claim(&mut self, claim: &Claim, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(claim.now_ms);
         if let Some(answer) = self.answer_to_claim(claim) {
             return answer;
@@ -132,9 +132,11 @@ impl State {
 
         let earned = self.members.get(&claim.node).map_or(Points::ZERO, |member| member.hot.earned);
         match claim.amount {
-            Amount::Exactly(amount) if amount > to_unsigned(earned) => Err(self.penalise(claim, amount, now_ms, fx)),
-            Amount::Exactly(amount) => self.pay_claim(claim, to_points(amount), now_ms, fx),
-            Amount::All => self.pay_claim(claim, earned, now_ms, fx),
+            Amount::Exactly(amount) if amount > to_unsigned(earned) => {
+                Err(self.penalise(claim, amount, now_ms, effects))
+            }
+            Amount::Exactly(amount) => self.pay_claim(claim, to_points(amount), now_ms, effects),
+            Amount::All => self.pay_claim(claim, earned, now_ms, effects),
         }
     }
 
@@ -238,7 +240,7 @@ impl State {
         last.map_or(0, |last| last.since_round)
     }
 
-    fn penalise(&mut self, claim: &Claim, amount: u64, now_ms: u64, fx: &mut Effects) -> Rejection {
+    fn penalise(&mut self, claim: &Claim, amount: u64, now_ms: u64, effects: &mut Effects) -> Rejection {
         let tariff = self.meta.tariff;
         let policy = self.meta.tariff_policy;
         let Some(member) = self.members.get_mut(&claim.node) else { return Rejection::UnknownNode };
@@ -252,18 +254,24 @@ impl State {
         let left = member.hot.earned;
         let total = member.total_of_claims(self.meta.level);
         let reject = Rejection::Overclaim { penalty, earned: left };
-        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total, fx);
+        self.store_answer(claim, ClaimAnswer::Refused(reject.clone()), total, effects);
 
-        fx.add_line(LedgerLine {
+        effects.add_line(LedgerLine {
             policy,
             reason: alloc::format!("claimed {amount} of {earned}"),
             ..self.ledger_line(LineKind::Penalty, Account::Earned(claim.node), Account::Treasury, penalty, now_ms)
         });
-        fx.events.push(ClusterEvent::Claimed { node: claim.node, answer: Err((penalty, left)) });
+        effects.events.push(ClusterEvent::Claimed { node: claim.node, answer: Err((penalty, left)) });
         reject
     }
 
-    fn pay_claim(&mut self, claim: &Claim, amount: Points, now_ms: u64, fx: &mut Effects) -> Result<Reply, Rejection> {
+    fn pay_claim(
+        &mut self,
+        claim: &Claim,
+        amount: Points,
+        now_ms: u64,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         let fee = self.claim_fee(claim);
         let Some(member) = self.members.get_mut(&claim.node) else { return Err(Rejection::UnknownNode) };
 
@@ -276,20 +284,20 @@ impl State {
         self.meta.treasury = self.meta.treasury.plus(fee);
         let wallet = self.wallets.entry(claim.to).or_default();
         wallet.credit(paid);
-        fx.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
+        effects.writes.push(RowWrite::Wallet(claim.to, Some(wallet.clone())));
 
         let claimed = Claimed { amount: claim.amount, paid, earned, wallet: wallet.balance };
-        self.store_answer(claim, ClaimAnswer::Paid(claimed), total, fx);
+        self.store_answer(claim, ClaimAnswer::Paid(claimed), total, effects);
 
         let from = Account::Earned(claim.node);
-        fx.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
-        fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
-        fx.events.push(ClusterEvent::Claimed { node: claim.node, answer: Ok(claimed) });
+        effects.add_line(self.ledger_line(LineKind::Claim, from, Account::Wallet(claim.to), paid, now_ms));
+        effects.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
+        effects.events.push(ClusterEvent::Claimed { node: claim.node, answer: Ok(claimed) });
         Ok(Reply::Claimed(claimed))
     }
 
     /// Uses up the claim's sequence number and stores the answer for retries.
-    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>, fx: &mut Effects) {
+    fn store_answer(&mut self, claim: &Claim, answer: ClaimAnswer, total: Option<Points>, effects: &mut Effects) {
         let round = self.meta.settled;
         let before = self.members.get(&claim.node).map_or(0, |member| self.claims_since_settlement(member));
         let request = self.has(Feature::RepeatsByContent).then_some((claim.amount, claim.to));
@@ -307,13 +315,13 @@ impl State {
         member.profile.claim = Some(
             LastClaim { sequence, digest, answer, round, since_round, expires_ms, request, receipts, total }.into(),
         );
-        fx.store_hot(member.profile.number);
-        fx.store_profile(claim.node, member);
+        effects.store_hot(member.profile.number);
+        effects.store_profile(claim.node, member);
     }
 
     /// Moves points between wallets. A transfer that has expired, has an old sequence number or cannot be paid costs
     /// nothing and uses up no sequence number. A repeated transfer gets the same answer.
-    pub(crate) fn transfer(&mut self, transfer: &Transfer, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn transfer(&mut self, transfer: &Transfer, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(transfer.now_ms);
         if let Some(answer) = self.answer_to_transfer(transfer) {
             return answer;
@@ -340,12 +348,12 @@ impl State {
         self.wallets.entry(to).or_default().credit(credited);
         self.meta.treasury = self.meta.treasury.plus(fee);
         for key in if from == to { alloc::vec![from] } else { alloc::vec![from, to] } {
-            fx.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
+            effects.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
         }
 
         let from = Account::Wallet(from);
-        fx.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
-        fx.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
+        effects.add_line(self.ledger_line(LineKind::Transfer, from, Account::Wallet(to), credited, now_ms));
+        effects.add_line(self.ledger_line(LineKind::WalletFee, from, Account::Treasury, fee, now_ms));
         Ok(Reply::Transferred(answer))
     }
 

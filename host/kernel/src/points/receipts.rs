@@ -197,7 +197,7 @@ pub(crate) fn content_digest<T: Encode<()>>(content: &T) -> Digest {
 impl State {
     /// Restarts all sequences above [`SEQUENCE_MAX`] at 0, if the cluster has just reached feature level 5. Lower
     /// levels accepted every sequence, so a key may have none left.
-    pub(crate) fn restart_high_sequences(&mut self, level_before: FeatureLevel, fx: &mut Effects) {
+    pub(crate) fn restart_high_sequences(&mut self, level_before: FeatureLevel, effects: &mut Effects) {
         if level_before.has(Feature::SequenceLimit) || !self.has(Feature::SequenceLimit) {
             return;
         }
@@ -214,7 +214,7 @@ impl State {
             }
 
             if claims_are_high || requests_are_high {
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
         }
 
@@ -223,7 +223,7 @@ impl State {
             // Only the expiry of the last transfer is stored. The earlier ones were applied before that time.
             let fence_ms = last.expires_ms.min(self.meta.stamp_ms).saturating_add(SIGNED_EXPIRY_MS);
             (last.sequence, last.receipts) = (0, Some(Receipts::new(Some(fence_ms))));
-            fx.writes.push(RowWrite::Wallet(*key, Some(wallet.clone())));
+            effects.writes.push(RowWrite::Wallet(*key, Some(wallet.clone())));
         }
     }
 }

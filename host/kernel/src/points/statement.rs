@@ -249,7 +249,7 @@ impl State {
         Some(SealStatement { signed, previous: self.meta.statement })
     }
 
-    pub(crate) fn seal_statement(&mut self, seal: &SealStatement, fx: &Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn seal_statement(&mut self, seal: &SealStatement, effects: &Effects) -> Result<Reply, Rejection> {
         let statement = &seal.signed.statement;
         if !self.awaits_statement(statement) || seal.previous != self.meta.statement {
             return Err(Rejection::Unsigned { why: "the statement is outdated or belongs to another cluster".into() });
@@ -257,7 +257,7 @@ impl State {
         let checked = seal.signed.check(&self.validators.keys(), self.quorum());
         checked.map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
         self.extend_tenure(&ProofScope::of_statement(statement));
-        self.meta.statement = Some(StatementLink { round: statement.round, sealed_at: fx.index });
+        self.meta.statement = Some(StatementLink { round: statement.round, sealed_at: effects.index });
         Ok(Reply::Done)
     }
 }

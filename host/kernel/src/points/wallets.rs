@@ -25,39 +25,39 @@ impl State {
     }
 
     /// Moves all earned points of a member to the wallet of its owner, or else its own, without a fee.
-    pub(crate) fn claim_earned(&mut self, node: NodeId, reason: &str, fx: &mut Effects) {
+    pub(crate) fn claim_earned(&mut self, node: NodeId, reason: &str, effects: &mut Effects) {
         let Some(member) = self.members.get_mut(&node).filter(|member| member.hot.earned > Points::ZERO) else {
             return;
         };
         let points = core::mem::take(&mut member.hot.earned);
         member.hot.claimed = member.hot.claimed.plus(points);
-        fx.store_hot(member.profile.number);
+        effects.store_hot(member.profile.number);
 
         let owner = member.owner_key().unwrap_or(node);
         let wallet = self.wallets.entry(owner).or_default();
         wallet.credit(points);
-        fx.writes.push(RowWrite::Wallet(owner, Some(wallet.clone())));
+        effects.writes.push(RowWrite::Wallet(owner, Some(wallet.clone())));
 
         let from = Account::Earned(node);
         let to = Account::Wallet(owner);
         let line = self.ledger_line(LineKind::Claim, from, to, points, self.meta.stamp_ms);
-        fx.add_line(LedgerLine { reason: reason.into(), ..line });
+        effects.add_line(LedgerLine { reason: reason.into(), ..line });
     }
 
     /// Moves the points and the retirement of a member to its wallet, before the member is removed.
-    pub(crate) fn move_to_wallet(&mut self, node: NodeId, fx: &mut Effects) {
-        self.claim_earned(node, "the node was removed", fx);
-        self.remember_owner(node, fx);
+    pub(crate) fn move_to_wallet(&mut self, node: NodeId, effects: &mut Effects) {
+        self.claim_earned(node, "the node was removed", effects);
+        self.remember_owner(node, effects);
         let Some(retirement) = self.members.get(&node).and_then(Member::retirement) else { return };
         let empty = Wallet { empty_since_ms: Some(self.meta.stamp_ms), ..Wallet::default() };
         let wallet = self.wallets.entry(node).or_insert(empty);
         wallet.retired_ms = Some(retirement.time_ms);
-        fx.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
+        effects.writes.push(RowWrite::Wallet(node, Some(wallet.clone())));
     }
 
     /// Drops wallets that have been empty for a day, except those of the [`RETIRED_KEYS`] keys that retired last,
     /// those with a [`KeyStatus`], and those of the latest former members.
-    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, fx: &mut Effects) {
+    pub(crate) fn drop_empty_wallets(&mut self, now_ms: u64, effects: &mut Effects) {
         let is_expired = |wallet: &Wallet| {
             let can_be_retried = wallet.transfer.as_ref().is_some_and(|last| last.expires_ms > now_ms);
             !can_be_retried
@@ -89,7 +89,7 @@ impl State {
 
         for key in dropped {
             self.wallets.remove(&key);
-            fx.writes.push(RowWrite::Wallet(key, None));
+            effects.writes.push(RowWrite::Wallet(key, None));
         }
     }
 }

@@ -288,14 +288,14 @@ impl State {
         check_expiry(approval.expires_ms, self.meta.stamp_ms.max(approval.now_ms)).map(|()| true)
     }
 
-    pub(crate) fn approve(&mut self, approval: &Approval, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn approve(&mut self, approval: &Approval, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(approval.now_ms);
         if !self.check_approval(approval)? {
             return Ok(Reply::Done);
         }
 
         let Approval { slot: Some(slot), subject: policy, .. } = *approval else {
-            return self.approve_change(approval, fx);
+            return self.approve_change(approval, effects);
         };
         let (Some(approvers), Some(row)) = (&self.meta.approvers, self.policies.get_mut(&policy)) else {
             return Err(Rejection::UnknownPolicy);
@@ -304,12 +304,12 @@ impl State {
         let (keys, detail) = approvers.add_signers(row.approvals(), &approval.proof);
         row.approvals = Some(keys);
         row.unused_since = self.meta.settled;
-        fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+        effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
 
         let change =
             ChangeLogEntry::new(ChangeSubject::Policy(slot, PolicyStep::Approved), String::new(), policy.to_string());
-        fx.add_change(ChangeLogEntry { now_ms, reason: format!("by {detail}"), ..change });
-        fx.events.push(ClusterEvent::Policy {
+        effects.add_change(ChangeLogEntry { now_ms, reason: format!("by {detail}"), ..change });
+        effects.events.push(ClusterEvent::Policy {
             slot,
             policy: Some(policy),
             kind: PolicyEventKind::Approved,
@@ -325,11 +325,15 @@ impl State {
         &mut self,
         proof: &Proof,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let signed = proof.approvers(&self.meta.cluster).ok();
         let Some((new, expires_ms)) = signed.filter(|(new, _)| self.knows_scopes_of(new)) else {
-            return Err(self.note_forgery("list of approvers", fx.author.as_ref().and_then(|author| author.via), fx));
+            return Err(self.note_forgery(
+                "list of approvers",
+                effects.author.as_ref().and_then(|author| author.via),
+                effects,
+            ));
         };
         if self.meta.approvers.as_ref() == Some(&new) {
             return Ok(Reply::Changed { count: 0 });
@@ -344,14 +348,14 @@ impl State {
         self.approvers().unwrap_or(&new).check_signed(proof.signers())?;
 
         let from = self.meta.approvers.take().unwrap_or_default().describe();
-        decision.log_change(ChangeSubject::Approvers, from, new.describe(), fx);
+        decision.log_change(ChangeSubject::Approvers, from, new.describe(), effects);
         self.meta.approvers = Some(new);
 
         if self.check_admits_supers(AuthMethod::Token).is_err() {
             self.revoke_permits(
                 |permit| (permit.role, permit.by) == (TrustedRole::Super, AuthMethod::Token),
                 decision,
-                fx,
+                effects,
             );
         }
         Ok(Reply::Changed { count: 1 })
@@ -365,19 +369,23 @@ impl State {
     }
 
     /// Removes the list without its signatures, with the requests that its keys have approved.
-    pub(crate) fn reset_approvers(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn reset_approvers(
+        &mut self,
+        decision: Decision<'_>,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         let Some(from) = self.approvers().map(Approvers::describe) else { return Ok(Reply::Changed { count: 0 }) };
-        decision.log_change(ChangeSubject::Approvers, from, "none; reset without their signatures".into(), fx);
+        decision.log_change(ChangeSubject::Approvers, from, "none; reset without their signatures".into(), effects);
         self.meta.approvers = Some(Approvers { version: self.next_approvers_version(), ..Approvers::default() });
         for request in self.meta.change_requests.take().unwrap_or_default() {
-            self.close_request(request.number, fx);
+            self.close_request(request.number, effects);
         }
         Ok(Reply::Changed { count: 1 })
     }
 
     /// Stops a change that is due and lacks approvals, because the approvers have changed since it was scheduled. After an
     /// automatic rollback the failed policy must end, so the slot then becomes neutral.
-    pub(crate) fn stop_unapproved(&mut self, slot: Slot, next: RoundId, fx: &mut Effects) {
+    pub(crate) fn stop_unapproved(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
         let Some(due) = self.slot(slot).row.scheduled.filter(|scheduled| scheduled.round <= next) else { return };
         if due.policy.is_none_or(|policy| self.check_approved(&policy).is_ok()) {
             return;
@@ -386,10 +394,13 @@ impl State {
         let row = &mut self.slot_mut(slot).row;
         row.scheduled = if due.is_rollback { Some(ScheduledActivation { policy: None, ..due }) } else { None };
         let instead = if due.is_rollback { None } else { row.active };
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
 
-        fx.add_change(ChangeLogEntry { reason: "it lacks approvals".into(), ..self.cancellation(slot, due, instead) });
-        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, fx);
+        effects.add_change(ChangeLogEntry {
+            reason: "it lacks approvals".into(),
+            ..self.cancellation(slot, due, instead)
+        });
+        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, effects);
         self.reopen_file_edit(slot, due.policy);
     }
 }

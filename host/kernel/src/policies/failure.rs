@@ -45,7 +45,13 @@ impl SlotRow {
 
 impl State {
     /// Stores a fault of the slot's active policy in the last settled round.
-    pub(crate) fn note_failure(&mut self, slot: Slot, kind: Option<FaultKind>, rolls_back: bool, fx: &mut Effects) {
+    pub(crate) fn note_failure(
+        &mut self,
+        slot: Slot,
+        kind: Option<FaultKind>,
+        rolls_back: bool,
+        effects: &mut Effects,
+    ) {
         if !self.has(Feature::PolicyFailures) {
             return;
         }
@@ -63,7 +69,7 @@ impl State {
         let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
 
         failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback });
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
     }
 
     /// The latest recent failure of a slot. One that caused an automatic rollback is recent for longer, and has
@@ -90,14 +96,14 @@ impl State {
     }
 
     /// Moves the times of failures back with the cluster's time, so that they do not stay recent until it returns.
-    pub(crate) fn rewind_failures(&mut self, to_ms: u64, fx: &mut Effects) {
+    pub(crate) fn rewind_failures(&mut self, to_ms: u64, effects: &mut Effects) {
         for slot in Slot::ALL {
             let row = &mut self.slot_mut(slot).row;
             if row.failures().iter().any(|failure| failure.time_ms > to_ms) {
                 for failure in row.failures.iter_mut().flatten() {
                     failure.time_ms = failure.time_ms.min(to_ms);
                 }
-                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
         }
     }

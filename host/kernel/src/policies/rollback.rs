@@ -63,22 +63,27 @@ impl State {
     }
 
     /// Drops the scheduled activation, and returns its line for the change log.
-    pub(crate) fn cancel(&mut self, slot: Slot, scheduled: ScheduledActivation, fx: &mut Effects) -> ChangeLogEntry {
+    pub(crate) fn cancel(
+        &mut self,
+        slot: Slot,
+        scheduled: ScheduledActivation,
+        effects: &mut Effects,
+    ) -> ChangeLogEntry {
         let row = &mut self.slot_mut(slot).row;
         row.scheduled = None;
         let active = row.active;
-        fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, fx);
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+        self.note_unused(slot, &SlotRow { scheduled: Some(scheduled), ..SlotRow::default() }, effects);
         self.cancellation(slot, scheduled, active)
     }
 
     /// Reactivates the previous policy. Below feature level 9, this replaces a scheduled activation, or cancels it if
     /// there is no policy to return to.
-    pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn rollback(&mut self, slot: Slot, by: AuthMethod, effects: &mut Effects) -> Result<Reply, Rejection> {
         let row = &self.slot(slot).row;
         let scheduled = row.scheduled;
         let active = row.active;
-        let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, fx) };
+        let Some(previous) = row.rollback_target() else { return self.roll_back_without_target(slot, by, effects) };
         self.check_approved(&previous)?;
 
         let round = self.meta.settled.plus(NOTICE_ROUNDS);
@@ -97,7 +102,7 @@ impl State {
                 let handover = self.handover(slot, previous, Switch::Rollback);
                 let is_restored = handover.is_some_and(|it| it.source() == IncomingMemory::Restored);
                 let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous, Switch::Rollback) };
-                self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), fx);
+                self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), effects);
                 Reply::From { round, memory_empty, strikes_reset }
             }
         };
@@ -105,13 +110,18 @@ impl State {
         if self.has(Feature::FinalRollbacks) {
             let row = &mut self.slot_mut(slot).row;
             row.last_rollback = Some(LastRollback { from: active, to: previous, reply: reply.clone() });
-            fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
         }
         Ok(reply)
     }
 
     /// Cancels the scheduled activation. Without one, the request repeats the last rollback, or is refused.
-    fn roll_back_without_target(&mut self, slot: Slot, by: AuthMethod, fx: &mut Effects) -> Result<Reply, Rejection> {
+    fn roll_back_without_target(
+        &mut self,
+        slot: Slot,
+        by: AuthMethod,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         let keeps_automatic = self.has(Feature::FinalRollbacks);
         let row = &self.slot(slot).row;
         let Some(scheduled) = row.scheduled else {
@@ -123,8 +133,8 @@ impl State {
             return Ok(Reply::From { round: scheduled.round, memory_empty: 0, strikes_reset: 0 });
         }
 
-        let line = self.cancel(slot, scheduled, fx);
-        fx.add_change(ChangeLogEntry { by: Some(by), ..line });
+        let line = self.cancel(slot, scheduled, effects);
+        effects.add_change(ChangeLogEntry { by: Some(by), ..line });
         Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
     }
 }

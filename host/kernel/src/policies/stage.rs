@@ -24,7 +24,7 @@ use crate::{
 };
 
 impl State {
-    pub(crate) fn store_chunk(&mut self, chunk: &Chunk, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn store_chunk(&mut self, chunk: &Chunk, effects: &mut Effects) -> Result<Reply, Rejection> {
         if self.components.contains_key(&chunk.component) {
             if self.is_unused_component(&chunk.component) {
                 self.touch_unused_component(chunk.component);
@@ -57,16 +57,16 @@ impl State {
         }
 
         self.touch_unused_component(chunk.component);
-        self.drop_unused_components(|at, _| at >= UNUSED_COMPONENTS, fx);
+        self.drop_unused_components(|at, _| at >= UNUSED_COMPONENTS, effects);
         let (_, bytes) = self.uploads.entry(chunk.component).or_insert_with(|| (chunk.size, Vec::new()));
         bytes.extend_from_slice(&chunk.bytes);
         if bytes.len() < chunk.size as usize {
             let bytes = bytes.len() as u32;
-            self.write_upload(chunk.component, offset, fx);
+            self.write_upload(chunk.component, offset, effects);
             return Ok(Reply::Received { bytes });
         }
 
-        let component = self.remove_upload(chunk.component, fx).expect("the piece was added to this upload");
+        let component = self.remove_upload(chunk.component, effects).expect("the piece was added to this upload");
         if Digest::of(&component) != chunk.component {
             self.meta.unused_components.retain(|(component, _)| *component != chunk.component);
             return Err(Rejection::BadChunk { received: 0, why: "the complete component has another digest".into() });
@@ -74,7 +74,7 @@ impl State {
 
         let component: Arc<[u8]> = component.into();
         self.components.insert(chunk.component, component.clone());
-        fx.writes.push(RowWrite::Component(chunk.component, Some(component)));
+        effects.writes.push(RowWrite::Component(chunk.component, Some(component)));
         Ok(Reply::Received { bytes: chunk.size })
     }
 
@@ -89,7 +89,7 @@ impl State {
         }
     }
 
-    pub(crate) fn stage(&mut self, stage: &Stage, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn stage(&mut self, stage: &Stage, effects: &mut Effects) -> Result<Reply, Rejection> {
         let now_ms = self.advance_time(stage.now_ms);
         self.require(stage.slot.feature().max(stage.description.feature()))?;
         self.authorize(stage.author.as_ref(), OperatorRole::Admin)?;
@@ -126,17 +126,23 @@ impl State {
         };
 
         self.meta.unused_components.retain(|(component, _)| *component != stage.component);
-        let evicted = if self.policies.contains_key(&policy) { None } else { self.evict_candidate(stage.slot, fx) };
-        fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+        let evicted =
+            if self.policies.contains_key(&policy) { None } else { self.evict_candidate(stage.slot, effects) };
+        effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
         self.policies.insert(policy, row);
         if let Some((_, removed)) = &evicted {
-            self.drop_components(|unused| *unused == removed.component, fx);
+            self.drop_components(|unused| *unused == removed.component, effects);
         }
 
         let subject = ChangeSubject::Policy(stage.slot, PolicyStep::Staged);
         let change = ChangeLogEntry::new(subject, String::new(), policy.to_string());
-        fx.add_change(ChangeLogEntry { now_ms, by: Some(stage.by), reason: stage.description.name.clone(), ..change });
-        fx.events.push(ClusterEvent::Policy {
+        effects.add_change(ChangeLogEntry {
+            now_ms,
+            by: Some(stage.by),
+            reason: stage.description.name.clone(),
+            ..change
+        });
+        effects.events.push(ClusterEvent::Policy {
             slot: stage.slot,
             policy: Some(policy),
             kind: PolicyEventKind::Staged,
@@ -176,7 +182,7 @@ impl State {
         Ok(())
     }
 
-    pub(crate) fn mark_ready(&mut self, ready: Ready, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn mark_ready(&mut self, ready: Ready, effects: &mut Effects) -> Result<Reply, Rejection> {
         if !self.meta.seats.iter().any(|row| row.seat == ready.seat) {
             return Err(Rejection::UnknownNode);
         }
@@ -188,15 +194,15 @@ impl State {
             row.unready_seats.retain(|(seat, _)| *seat != ready.seat);
 
             let slot = row.slot;
-            fx.writes.push(RowWrite::Policy(ready.policy, Some(Box::new(row.clone()))));
-            self.notify_readiness(slot, ready.policy, PolicyEventKind::Ready, ready.seat, "", fx);
+            effects.writes.push(RowWrite::Policy(ready.policy, Some(Box::new(row.clone()))));
+            self.notify_readiness(slot, ready.policy, PolicyEventKind::Ready, ready.seat, "", effects);
         }
         Ok(Reply::Done)
     }
 
     /// Stores that a super cannot run a policy. This withdraws its acknowledgement, which an activation needs from a
     /// majority. An active policy stays active.
-    pub(crate) fn mark_unready(&mut self, unready: &Unready, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn mark_unready(&mut self, unready: &Unready, effects: &mut Effects) -> Result<Reply, Rejection> {
         if !self.meta.seats.iter().any(|row| row.seat == unready.seat) {
             return Err(Rejection::UnknownNode);
         }
@@ -214,8 +220,8 @@ impl State {
         row.unready_seats.sort();
 
         let slot = row.slot;
-        fx.writes.push(RowWrite::Policy(unready.policy, Some(Box::new(row.clone()))));
-        self.notify_readiness(slot, unready.policy, PolicyEventKind::Unready, unready.seat, why, fx);
+        effects.writes.push(RowWrite::Policy(unready.policy, Some(Box::new(row.clone()))));
+        self.notify_readiness(slot, unready.policy, PolicyEventKind::Unready, unready.seat, why, effects);
         Ok(Reply::Done)
     }
 
@@ -234,12 +240,18 @@ impl State {
         kind: PolicyEventKind,
         seat: Seat,
         why: &str,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let row = self.meta.seats.iter().find(|row| row.seat == seat);
         let super_name = row.map_or_else(String::new, |row| row.holder.display_name());
         let detail = if why.is_empty() { super_name } else { alloc::format!("{super_name}: {why}") };
-        fx.events.push(ClusterEvent::Policy { slot, policy: Some(policy), kind, round: self.meta.settled, detail });
+        effects.events.push(ClusterEvent::Policy {
+            slot,
+            policy: Some(policy),
+            kind,
+            round: self.meta.settled,
+            detail,
+        });
     }
 
     fn is_unused_component(&self, component: &Digest) -> bool {
@@ -254,20 +266,20 @@ impl State {
 
     /// Drops components that no policy uses yet, complete or not. `selects` gets the position of each, the latest
     /// first, and the last settled round when its last piece arrived.
-    fn drop_unused_components(&mut self, selects: impl Fn(usize, RoundId) -> bool, fx: &mut Effects) {
+    fn drop_unused_components(&mut self, selects: impl Fn(usize, RoundId) -> bool, effects: &mut Effects) {
         let unused = core::mem::take(&mut self.meta.unused_components);
         let (dropped, kept): (Vec<_>, Vec<_>) =
             unused.into_iter().enumerate().partition(|(at, (_, since))| selects(*at, *since));
         self.meta.unused_components = kept.into_iter().map(|(_, component)| component).collect();
         for (_, (component, _)) in dropped {
-            self.remove_upload(component, fx);
-            self.drop_components(|unused| *unused == component, fx);
+            self.remove_upload(component, effects);
+            self.drop_components(|unused| *unused == component, effects);
         }
     }
 
     /// Marks the policies that `before` refers to as unused since the last settled round, except those that are still
     /// in use.
-    pub(crate) fn note_unused(&mut self, slot: Slot, before: &SlotRow, fx: &mut Effects) {
+    pub(crate) fn note_unused(&mut self, slot: Slot, before: &SlotRow, effects: &mut Effects) {
         let settled = self.meta.settled;
         for policy in before.policies() {
             if self.uses_policy(slot, &policy) {
@@ -275,14 +287,14 @@ impl State {
             }
             if let Some(row) = self.policies.get_mut(&policy).filter(|row| row.unused_since != settled) {
                 row.unused_since = settled;
-                fx.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
+                effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
             }
         }
     }
 
     /// Drops policies and components that have been unused for more than [`CANDIDATE_ROUNDS`]. While policies need
     /// approval, candidates wait longer.
-    pub(crate) fn drop_stale_policies(&mut self, settled: RoundId, fx: &mut Effects) {
+    pub(crate) fn drop_stale_policies(&mut self, settled: RoundId, effects: &mut Effects) {
         let approval_rounds = self.approvers().map_or(0, |_| APPROVAL_MS / self.meta.settings.interval_ms.max(1));
         let is_stale = |(digest, row): &(&Digest, &PolicyRow)| {
             settled.since(row.unused_since) > CANDIDATE_ROUNDS.max(approval_rounds)
@@ -292,29 +304,29 @@ impl State {
 
         for digest in &dropped {
             self.policies.remove(digest);
-            fx.writes.push(RowWrite::Policy(*digest, None));
+            effects.writes.push(RowWrite::Policy(*digest, None));
         }
         if !dropped.is_empty() {
-            self.drop_components(|_| true, fx);
+            self.drop_components(|_| true, effects);
         }
 
-        self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS, fx);
+        self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS, effects);
     }
 
     /// Removes and returns the oldest candidate if the slot has [`CANDIDATES`] of them. Rejecting the new candidate
     /// instead would stop an author who stages one version after the other.
-    fn evict_candidate(&mut self, slot: Slot, fx: &mut Effects) -> Option<(Digest, PolicyRow)> {
+    fn evict_candidate(&mut self, slot: Slot, effects: &mut Effects) -> Option<(Digest, PolicyRow)> {
         let is_candidate = |(digest, row): &(&Digest, &PolicyRow)| row.slot == slot && !self.uses_policy(slot, digest);
         let candidates: Vec<(RoundId, Digest)> =
             self.policies.iter().filter(is_candidate).map(|(digest, row)| (row.unused_since, *digest)).collect();
         let (_, oldest) = candidates.iter().min().filter(|_| candidates.len() >= CANDIDATES)?;
-        fx.writes.push(RowWrite::Policy(*oldest, None));
+        effects.writes.push(RowWrite::Policy(*oldest, None));
         self.policies.remove(oldest).map(|row| (*oldest, row))
     }
 
     /// Drops the components that `selects` selects, except those that a policy uses and those that are still waiting to
     /// be staged.
-    fn drop_components(&mut self, selects: impl Fn(&Digest) -> bool, fx: &mut Effects) {
+    fn drop_components(&mut self, selects: impl Fn(&Digest) -> bool, effects: &mut Effects) {
         let is_needed = |component: &Digest| {
             self.is_unused_component(component) || self.policies.values().any(|row| row.component == *component)
         };
@@ -323,7 +335,7 @@ impl State {
 
         for component in unused {
             self.components.remove(&component);
-            fx.writes.push(RowWrite::Component(component, None));
+            effects.writes.push(RowWrite::Component(component, None));
         }
     }
 }

@@ -11,34 +11,34 @@ use crate::{ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, 
 
 impl State {
     /// Activates the scheduled policy if it is due. `next`: the round after the last settled one.
-    pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, fx: &mut Effects) {
+    pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
         let Some(scheduled) = self.slot(slot).row.scheduled.filter(|s| s.round <= next) else { return };
         let before = self.slot(slot).clone();
         let is_another_policy = before.row.active != scheduled.policy;
 
         if !self.has(Feature::MemoryBySchema) {
-            self.legacy_move_memory(slot, scheduled, fx);
+            self.legacy_move_memory(slot, scheduled, effects);
         } else if is_another_policy && !self.has(Feature::SharedMemory) {
-            self.move_memory_with_one_saved(slot, scheduled.policy, fx);
+            self.move_memory_with_one_saved(slot, scheduled.policy, effects);
         } else if is_another_policy && Slot::OF_ROUNDS.contains(&slot) {
-            self.hand_over_memory(slot, self.schema_of(scheduled.policy), before.row.switch_of(scheduled), fx);
+            self.hand_over_memory(slot, self.schema_of(scheduled.policy), before.row.switch_of(scheduled), effects);
         }
         if is_another_policy {
-            self.forget_decisions(slot, fx);
+            self.forget_decisions(slot, effects);
         }
         if slot == Slot::Ban {
-            self.end_hold(fx);
+            self.end_hold(effects);
         }
         self.switch_row(slot, scheduled);
 
         let state = self.slot_mut(slot);
         state.drop_empty_memories();
-        state.write_changed_blocks(slot, &before, fx);
-        fx.writes.push(RowWrite::Slot(slot, Box::new(state.row.clone())));
-        self.note_unused(slot, &before.row, fx);
+        state.write_changed_blocks(slot, &before, effects);
+        effects.writes.push(RowWrite::Slot(slot, Box::new(state.row.clone())));
+        self.note_unused(slot, &before.row, effects);
 
         let kind = if scheduled.policy.is_some() { PolicyEventKind::Active } else { PolicyEventKind::Neutral };
-        fx.events.push(ClusterEvent::Policy {
+        effects.events.push(ClusterEvent::Policy {
             slot,
             policy: scheduled.policy,
             kind,
@@ -53,19 +53,19 @@ impl State {
         slot: Slot,
         incoming: Option<MemorySchema>,
         switch: Switch,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> IncomingMemory {
         let handover = self.memories(slot).plan(incoming, switch);
-        self.move_memory(slot, &handover, fx);
+        self.move_memory(slot, &handover, effects);
         handover.source()
     }
 
     /// Drops what the replaced policy has asked for: its deferred bans, or the number of members that its pay was for.
-    fn forget_decisions(&mut self, slot: Slot, fx: &mut Effects) {
+    fn forget_decisions(&mut self, slot: Slot, effects: &mut Effects) {
         if slot == Slot::Ban {
             for member in self.members.values_mut().filter(|member| member.hot.pending_ban.is_some()) {
                 member.hot.pending_ban = None;
-                fx.store_hot(member.profile.number);
+                effects.store_hot(member.profile.number);
             }
         }
         if slot == Slot::Reward

@@ -33,20 +33,20 @@ impl State {
     }
 
     /// Writes the rows of an incomplete upload that contain the bytes from `offset` on.
-    pub(super) fn write_upload(&self, component: Digest, offset: usize, fx: &mut Effects) {
+    pub(super) fn write_upload(&self, component: Digest, offset: usize, effects: &mut Effects) {
         let Some((size, bytes)) = self.uploads.get(&component) else { return };
         let row_bytes = row_bytes(*size);
 
         for (number, row) in bytes.chunks(row_bytes).enumerate().skip(offset / row_bytes) {
-            fx.writes.push(RowWrite::Upload(component, (number * row_bytes) as u32, Some((*size, row.to_vec()))));
+            effects.writes.push(RowWrite::Upload(component, (number * row_bytes) as u32, Some((*size, row.to_vec()))));
         }
     }
 
     /// Deletes an upload with its rows, and returns its bytes.
-    pub(crate) fn remove_upload(&mut self, component: Digest, fx: &mut Effects) -> Option<Vec<u8>> {
+    pub(crate) fn remove_upload(&mut self, component: Digest, effects: &mut Effects) -> Option<Vec<u8>> {
         let (size, bytes) = self.uploads.remove(&component)?;
         for offset in (0..bytes.len()).step_by(row_bytes(size)) {
-            fx.writes.push(RowWrite::Upload(component, offset as u32, None));
+            effects.writes.push(RowWrite::Upload(component, offset as u32, None));
         }
         Some(bytes)
     }

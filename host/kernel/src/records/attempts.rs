@@ -137,7 +137,7 @@ impl State {
         LostAttempts { last_batch, open: Some(open) }
     }
 
-    pub(crate) fn renew_attempt(&mut self, renewal: &RenewAttempt, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn renew_attempt(&mut self, renewal: &RenewAttempt, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.require(renewal.feature())?;
         let batch = self.unsealed_batch(renewal.batch)?;
         if batch.attempt != renewal.attempt {
@@ -153,7 +153,7 @@ impl State {
         }
 
         let policy = batch.policy;
-        self.start_attempt(renewal.batch, policy, disputed, fx);
+        self.start_attempt(renewal.batch, policy, disputed, effects);
         Ok(Reply::Done)
     }
 
@@ -162,30 +162,30 @@ impl State {
         &mut self,
         number: u64,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_record_numbers()?;
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
         let batch = self.unsealed_batch(number)?;
         let from = batch.policy.to_string();
         let subject = ChangeSubject::BatchRetried { batch: number, attempt: batch.attempt.saturating_add(1) };
-        self.start_attempt(number, policy, None, fx);
-        decision.log_change(subject, from, policy.to_string(), fx);
+        self.start_attempt(number, policy, None, effects);
+        decision.log_change(subject, from, policy.to_string(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
     /// Retries every unsealed batch. Those behind the stuck ones usually have the same policy, and would be stuck next.
-    pub(crate) fn retry_batches(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn retry_batches(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.check_record_numbers()?;
         let policy = self.slot(Slot::Signing).row.active.ok_or(Rejection::NoPolicy)?;
         let pending = self.record_index.pending.clone();
         let count = pending.len() as u64;
         for number in pending {
-            self.start_attempt(number, policy, None, fx);
+            self.start_attempt(number, policy, None, effects);
         }
 
         if count > 0 {
-            decision.log_change(ChangeSubject::BatchesRetried(count), String::new(), policy.to_string(), fx);
+            decision.log_change(ChangeSubject::BatchesRetried(count), String::new(), policy.to_string(), effects);
         }
         Ok(Reply::Changed { count })
     }
@@ -194,17 +194,17 @@ impl State {
         self.batches.get(&number).filter(|batch| batch.sealed.is_none()).ok_or(Rejection::UnknownBatch)
     }
 
-    fn start_attempt(&mut self, number: u64, policy: Digest, disputed: Option<BTreeSet<u32>>, fx: &mut Effects) {
+    fn start_attempt(&mut self, number: u64, policy: Digest, disputed: Option<BTreeSet<u32>>, effects: &mut Effects) {
         let Some(row) = self.batches.get_mut(&number) else { return };
         let batch = Arc::make_mut(row);
         batch.policy = policy;
         batch.disputed = disputed;
         batch.attempt = batch.attempt.saturating_add(1);
 
-        fx.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
-        fx.events.push(ClusterEvent::Ordered(Arc::clone(row)));
+        effects.writes.push(RowWrite::Batch(number, Some(Arc::clone(row))));
+        effects.events.push(ClusterEvent::Ordered(Arc::clone(row)));
         if self.has(Feature::AuthorFacts) {
-            self.complete_author_facts(number, fx);
+            self.complete_author_facts(number, effects);
         }
     }
 }

@@ -55,8 +55,8 @@ impl AuthorFacts {
 
 impl State {
     /// Counts the records of a batch, and returns the facts for each.
-    pub(super) fn count_authors(&mut self, contents: &BatchContents, fx: &mut Effects) -> Vec<AuthorFacts> {
-        self.drop_old_usage(fx);
+    pub(super) fn count_authors(&mut self, contents: &BatchContents, effects: &mut Effects) -> Vec<AuthorFacts> {
+        self.drop_old_usage(effects);
 
         let mut authors = BTreeMap::new();
         let mut all = Vec::with_capacity(contents.records.len());
@@ -69,17 +69,17 @@ impl State {
             all.push(AuthorFacts { today, ..role });
         }
 
-        fx.writes.extend(authors.into_values().map(|(_, counter)| self.usage.row(counter)));
+        effects.writes.extend(authors.into_values().map(|(_, counter)| self.usage.row(counter)));
         all
     }
 
     /// Adds the facts to an open batch that was ordered below feature level 8. Its records count for the present day.
-    pub(crate) fn complete_author_facts(&mut self, batch: u64, fx: &mut Effects) {
+    pub(crate) fn complete_author_facts(&mut self, batch: u64, effects: &mut Effects) {
         let Some(old) = self.contents.get(&batch).filter(|contents| contents.authors.is_none()).cloned() else {
             return;
         };
-        let contents = Arc::new(BatchContents { authors: Some(self.count_authors(&old, fx)), ..(*old).clone() });
-        fx.writes.push(RowWrite::Contents(batch, Some(contents.clone())));
+        let contents = Arc::new(BatchContents { authors: Some(self.count_authors(&old, effects)), ..(*old).clone() });
+        effects.writes.push(RowWrite::Contents(batch, Some(contents.clone())));
         self.contents.insert(batch, contents);
     }
 

@@ -265,10 +265,10 @@ impl State {
     /// Orders the records into one batch. A record that was ordered before keeps its sequence number and batch. A
     /// record is refused if it is invalid or expired, or if its author cannot pay the fee. It then costs nothing and is
     /// not stored.
-    pub(crate) fn order(&mut self, order: &Order, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn order(&mut self, order: &Order, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.check_record_numbers()?;
         let now_ms = self.advance_time(order.now_ms);
-        self.drop_batches(now_ms, fx);
+        self.drop_batches(now_ms, effects);
 
         let settings = &self.meta.settings;
         if order.records.is_empty() || order.records.len() as u64 > settings.batch_records {
@@ -293,7 +293,7 @@ impl State {
                 continue;
             }
 
-            match self.admit(submitted, &mut authors, order.via, now_ms, fx) {
+            match self.admit(submitted, &mut authors, order.via, now_ms, effects) {
                 Ok(cost) => {
                     let sequence = first_sequence + entries.len() as u64;
                     let result = OrderResult::At { sequence, batch: number, fee: Some(cost) };
@@ -323,12 +323,12 @@ impl State {
 
         // Records count under every policy, so that the counts are right when a quota is activated or backtested.
         if self.has(Feature::AuthorFacts) {
-            contents.authors = Some(self.count_authors(&contents, fx));
+            contents.authors = Some(self.count_authors(&contents, effects));
         }
 
         let batch = Batch {
             number,
-            log_index: fx.index,
+            log_index: effects.index,
             ordered_ms: now_ms,
             round: self.meta.settled,
             set_size: self.validators.set.len() as u32,
@@ -349,9 +349,9 @@ impl State {
 
         let batch = Arc::new(batch);
         let contents = Arc::new(contents);
-        fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
-        fx.writes.push(RowWrite::Contents(number, Some(contents.clone())));
-        fx.events.push(ClusterEvent::Ordered(batch.clone()));
+        effects.writes.push(RowWrite::Batch(number, Some(batch.clone())));
+        effects.writes.push(RowWrite::Contents(number, Some(contents.clone())));
+        effects.events.push(ClusterEvent::Ordered(batch.clone()));
         self.batches.insert(number, batch);
         self.contents.insert(number, contents);
         Ok(Reply::Ordered(results))
@@ -371,7 +371,7 @@ impl State {
         authors: &mut Authors<'_>,
         via: Option<NodeId>,
         now_ms: u64,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Points, Rejection> {
         self.check_record(submitted, now_ms)?;
         self.check_records_open()?;
@@ -383,10 +383,10 @@ impl State {
             && self.has(Feature::AuthorSignatures)
             && !(submitted.record.has_header(&self.meta.cluster, submitted.expires_ms) && authors.has_signed(submitted))
         {
-            return Err(self.note_forgery("record", via, fx));
+            return Err(self.note_forgery("record", via, effects));
         }
 
-        self.pay_fee(submitted.record.author, cost, now_ms, fx)?;
+        self.pay_fee(submitted.record.author, cost, now_ms, effects)?;
         Ok(cost)
     }
 
@@ -448,7 +448,7 @@ impl State {
         reached.map(|(used, _, what)| format!("{used} {what}"))
     }
 
-    fn pay_fee(&mut self, author: NodeId, fee: Points, now_ms: u64, fx: &mut Effects) -> Result<(), Rejection> {
+    fn pay_fee(&mut self, author: NodeId, fee: Points, now_ms: u64, effects: &mut Effects) -> Result<(), Rejection> {
         if fee == Points::ZERO {
             return Ok(());
         }
@@ -461,21 +461,21 @@ impl State {
         wallet.take(fee, now_ms);
         let wallet = wallet.clone();
         self.meta.treasury = self.meta.treasury.plus(fee);
-        fx.writes.push(RowWrite::Wallet(author, Some(wallet)));
+        effects.writes.push(RowWrite::Wallet(author, Some(wallet)));
 
         let policy = self.meta.tariff_policy;
         let line = self.ledger_line(LineKind::RecordFee, Account::Wallet(author), Account::Treasury, fee, now_ms);
-        fx.add_line(LedgerLine { policy, ..line });
+        effects.add_line(LedgerLine { policy, ..line });
         Ok(())
     }
 
     /// Drops the expired digests of sealed batches, and batches that are no longer needed.
-    fn drop_batches(&mut self, now_ms: u64, fx: &mut Effects) {
-        self.drop_expired_digests(now_ms, fx);
-        self.drop_old_certificates(fx);
+    fn drop_batches(&mut self, now_ms: u64, effects: &mut Effects) {
+        self.drop_expired_digests(now_ms, effects);
+        self.drop_old_certificates(effects);
     }
 
-    fn drop_expired_digests(&mut self, now_ms: u64, fx: &mut Effects) {
+    fn drop_expired_digests(&mut self, now_ms: u64, effects: &mut Effects) {
         // A digest prevents a replay if a jump of the time is taken back. It must not crowd out new records for that.
         let has_capacity = (self.record_index.digests.len() as u64) < self.meta.settings.digests / 2;
         let now_ms = if has_capacity { self.meta.confirmed_ms() } else { now_ms };
@@ -493,11 +493,11 @@ impl State {
                 self.record_index.digests.remove(&entry.digest);
             }
             self.record_index.expired.insert(number);
-            fx.writes.push(RowWrite::Batch(number, Some(Arc::new(batch.clone()))));
+            effects.writes.push(RowWrite::Batch(number, Some(Arc::new(batch.clone()))));
         }
     }
 
-    fn drop_old_certificates(&mut self, fx: &mut Effects) {
+    fn drop_old_certificates(&mut self, effects: &mut Effects) {
         for _ in 0..BATCHES_DROPPED {
             let Some(number) = self.record_index.expired.first().copied() else { break };
             if self.meta.records.batch.saturating_sub(number) < self.meta.settings.certificates {
@@ -508,17 +508,17 @@ impl State {
             if let Some(sealed) = self.batches.remove(&number).and_then(|batch| batch.sealed.clone()) {
                 self.record_index.seals.remove(&sealed.log_index);
             }
-            fx.writes.push(RowWrite::Batch(number, None));
+            effects.writes.push(RowWrite::Batch(number, None));
         }
     }
 
     /// Drops all records and validators, for a cluster that starts with a new genesis.
-    pub(crate) fn forget_records(&mut self, fx: &mut Effects) {
+    pub(crate) fn forget_records(&mut self, effects: &mut Effects) {
         for (number, _) in core::mem::take(&mut self.batches) {
-            fx.writes.push(RowWrite::Batch(number, None));
+            effects.writes.push(RowWrite::Batch(number, None));
         }
         for (number, _) in core::mem::take(&mut self.contents) {
-            fx.writes.push(RowWrite::Contents(number, None));
+            effects.writes.push(RowWrite::Contents(number, None));
         }
 
         self.record_index = RecordIndex::default();
@@ -527,7 +527,7 @@ impl State {
         self.meta.keys_changed_at = None;
         if self.validators != Validators::default() {
             self.validators = Validators::default();
-            fx.writes.push(RowWrite::Validators(Box::default()));
+            effects.writes.push(RowWrite::Validators(Box::default()));
         }
     }
 

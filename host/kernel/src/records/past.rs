@@ -228,7 +228,7 @@ impl State {
         if facts == RecordFacts::default() { None } else { Some(facts) }
     }
 
-    pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.require(Feature::KeptRecords)?;
         let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
 
@@ -245,14 +245,14 @@ impl State {
         // Validators with limits give up records all the time, which is no change of their set.
         let only_gives_up = facts.past.supers.is_empty() && facts.past.sealed.is_empty();
         let changes_sets = !facts.sets.is_empty();
-        facts.sets.iter().for_each(|new| self.log_learned_withdrawals(new, fx));
+        facts.sets.iter().for_each(|new| self.log_learned_withdrawals(new, effects));
         self.validators.add_facts(facts);
         if changes_sets {
-            self.publish_keys(fx);
+            self.publish_keys(effects);
         } else if only_gives_up {
-            fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+            effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         } else {
-            self.store_validators(fx);
+            self.store_validators(effects);
         }
         Ok(Reply::Done)
     }
@@ -263,7 +263,7 @@ impl State {
         &mut self,
         sets: &[EarlierSets],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let mut sets = sets.to_vec();
         for new in &mut sets {
@@ -275,10 +275,10 @@ impl State {
         let Some(facts) = self.new_record_facts(RecordFacts { sets, ..RecordFacts::default() }) else {
             return Ok(Reply::Changed { count: 0 });
         };
-        self.add_record_facts(&facts, fx)?;
+        self.add_record_facts(&facts, effects)?;
 
         let count: u64 = facts.sets.iter().map(|incarnation| incarnation.sets.len() as u64).sum();
-        decision.log_change(ChangeSubject::ImportedSets, String::new(), count.to_string(), fx);
+        decision.log_change(ChangeSubject::ImportedSets, String::new(), count.to_string(), effects);
         Ok(Reply::Changed { count })
     }
 
@@ -287,16 +287,16 @@ impl State {
         &mut self,
         lost: &RecordSet,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let given_up = lost.clone().intersection(&self.sealed_records()).without(&self.given_up_records());
         let count = given_up.len();
         let past = PastRecords { given_up, ..PastRecords::default() };
-        self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, fx)?;
+        self.add_record_facts(&RecordFacts { sets: Vec::new(), past }, effects)?;
 
         if count > 0 {
-            fx.events.push(ClusterEvent::Validators { version: self.validators.version });
-            decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), fx);
+            effects.events.push(ClusterEvent::Validators { version: self.validators.version });
+            decision.log_change(ChangeSubject::RecordLoss, String::new(), count.to_string(), effects);
         }
         Ok(Reply::Changed { count })
     }

@@ -79,7 +79,11 @@ pub fn deleted_by_all(validators: impl IntoIterator<Item = RecordSet>) -> Record
 
 impl State {
     /// See [`Command::RecordsReturned`](crate::Command::RecordsReturned).
-    pub(crate) fn note_returned_records(&mut self, returned: &RecordSet, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn note_returned_records(
+        &mut self,
+        returned: &RecordSet,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         self.require(Feature::ReturnedRecords)?;
         let Some(past) = &mut self.validators.past else { return Ok(Reply::Done) };
 
@@ -90,7 +94,7 @@ impl State {
         }
 
         past.given_up = given_up;
-        self.store_validators(fx);
+        self.store_validators(effects);
         Ok(Reply::Done)
     }
 }

@@ -140,7 +140,7 @@ impl State {
     }
 
     /// Seals a batch that a quorum of the validator set has signed. Repeating it for a sealed batch changes nothing.
-    pub(crate) fn seal(&mut self, seal: &Seal, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn seal(&mut self, seal: &Seal, effects: &mut Effects) -> Result<Reply, Rejection> {
         let batch = self.batches.get(&seal.batch).ok_or(Rejection::UnknownBatch)?;
         if batch.sealed.is_some() {
             return Ok(Reply::Done);
@@ -179,7 +179,7 @@ impl State {
 
         self.extend_tenure(&ProofScope::of_batch(&certificate));
         let sealed = StoredSeal {
-            log_index: fx.index,
+            log_index: effects.index,
             previous: self.meta.records.sealed_at,
             set_version: seal.set_version,
             root,
@@ -198,16 +198,16 @@ impl State {
 
         let counters = &mut self.meta.records;
         counters.sealed += 1;
-        counters.sealed_at = fx.index;
+        counters.sealed_at = effects.index;
         counters.refused += refused;
         counters.signed += u64::from(batch.count).saturating_sub(refused);
 
-        fx.writes.push(RowWrite::Batch(number, Some(batch.clone())));
-        fx.writes.push(RowWrite::Contents(number, None));
+        effects.writes.push(RowWrite::Batch(number, Some(batch.clone())));
+        effects.writes.push(RowWrite::Contents(number, None));
         if seal.codes.contains(&POLICY_FAULT) && self.slot(Slot::Signing).row.active == Some(batch.policy) {
-            self.note_failure(Slot::Signing, None, false, fx);
+            self.note_failure(Slot::Signing, None, false, effects);
         }
-        fx.events.push(ClusterEvent::Sealed(batch));
+        effects.events.push(ClusterEvent::Sealed(batch));
         Ok(Reply::Done)
     }
 }

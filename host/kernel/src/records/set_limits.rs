@@ -117,23 +117,23 @@ impl State {
     }
 
     /// A quorum of the present set has proved a lost batch. If its set has ended since, that tenure is too short.
-    pub(crate) fn lift_tenure(&mut self, lost: &Certificate, fx: &mut Effects) {
+    pub(crate) fn lift_tenure(&mut self, lost: &Certificate, effects: &mut Effects) {
         let limits = self.validators.limits.as_mut();
         if let Some(tenure) = limits.and_then(|limits| limits.tenures.get_mut(&lost.attestation.set_version)) {
             *tenure = Tenure::UNLIMITED;
-            self.publish_keys(fx);
+            self.publish_keys(effects);
         }
     }
 
     /// When the cluster reaches [`Feature::Tenures`], limits all its sets to the numbers that are sealed by now.
-    pub(crate) fn begin_tenures(&mut self, from: FeatureLevel, fx: &mut Effects) {
+    pub(crate) fn begin_tenures(&mut self, from: FeatureLevel, effects: &mut Effects) {
         if from.has(Feature::Tenures) || !self.has(Feature::Tenures) || self.validators.version == 0 {
             return;
         }
 
         self.meta.tenure = Some(self.unknown_tenure());
         self.validators.limits = Some(self.unknown_limits());
-        self.publish_keys(fx);
+        self.publish_keys(effects);
     }
 
     /// The limits of the ended sets of a state that has noted no tenures.
@@ -159,11 +159,11 @@ impl State {
     }
 
     /// Stores the validators after a change of tenures or withdrawals, and makes all nodes fetch the directory.
-    pub(super) fn publish_keys(&mut self, fx: &mut Effects) {
+    pub(super) fn publish_keys(&mut self, effects: &mut Effects) {
         if self.has(Feature::Tenures) {
-            self.meta.keys_changed_at = Some(fx.index);
+            self.meta.keys_changed_at = Some(effects.index);
         }
-        self.store_validators(fx);
+        self.store_validators(effects);
     }
 
     /// Whether an admin has withdrawn the set that sealed a batch.
@@ -190,7 +190,7 @@ impl State {
         sets: &[SetId],
         is_withdrawn: bool,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         sets.iter().try_for_each(|set| self.check_withdrawal(*set, is_withdrawn))?;
 
@@ -198,26 +198,26 @@ impl State {
         for set in sets {
             if self.store_withdrawal(*set, is_withdrawn) {
                 let subject = ChangeSubject::SetWithdrawal { set: *set, is_withdrawn };
-                decision.log_change(subject, String::new(), String::new(), fx);
+                decision.log_change(subject, String::new(), String::new(), effects);
                 count += 1;
             }
         }
 
         if count > 0 {
-            self.publish_keys(fx);
+            self.publish_keys(effects);
         }
         Ok(Reply::Changed { count })
     }
 
     /// Logs the decisions that a saved directory brings back after a restore, which may have lost their first lines.
-    pub(super) fn log_learned_withdrawals(&self, new: &EarlierSets, fx: &mut Effects) {
+    pub(super) fn log_learned_withdrawals(&self, new: &EarlierSets, effects: &mut Effects) {
         let known = self.validators.earlier_of(new.genesis).and_then(|known| known.limits.as_ref());
         for (&version, &Withdrawal { is_withdrawn, .. }) in new.limits.iter().flat_map(|limits| &limits.withdrawals) {
             if known.is_some_and(|known| known.withdrawn_ms(version).is_some()) != is_withdrawn {
                 let subject =
                     ChangeSubject::SetWithdrawal { set: SetId { genesis: new.genesis, version }, is_withdrawn };
                 let change = ChangeLogEntry::new(subject, String::new(), String::new());
-                fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
+                effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
             }
         }
     }

@@ -213,7 +213,7 @@ impl State {
         &mut self,
         validator: &Validator,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let malformed = |what: &str| Err(Rejection::Malformed { what: what.to_string() });
         if !validator.name.is_empty() && !is_name(&validator.name) {
@@ -254,8 +254,8 @@ impl State {
             self.start_set_version();
         }
 
-        self.store_validators(fx);
-        decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), fx);
+        self.store_validators(effects);
+        decision.log_change(ChangeSubject::Validator(validator.node), from, validator.address.clone(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -264,16 +264,21 @@ impl State {
         &mut self,
         set: &[Validator],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
         self.validators.check_keys(set.len())?;
 
         self.validators.set = set.iter().map(|it| Validator { has_connected: false, ..it.clone() }).collect();
         self.start_set_version();
-        self.store_validators(fx);
+        self.store_validators(effects);
         for validator in set {
-            decision.log_change(ChangeSubject::Validator(validator.node), String::new(), validator.address.clone(), fx);
+            decision.log_change(
+                ChangeSubject::Validator(validator.node),
+                String::new(),
+                validator.address.clone(),
+                effects,
+            );
         }
         Ok(())
     }
@@ -282,18 +287,18 @@ impl State {
         &mut self,
         node: NodeId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let from = self.validators.get(&node).ok_or(Rejection::UnknownValidator)?.address.clone();
-        self.drop_validator(node, fx);
-        self.store_validators(fx);
-        decision.log_change(ChangeSubject::Validator(node), from, String::new(), fx);
+        self.drop_validator(node, effects);
+        self.store_validators(effects);
+        decision.log_change(ChangeSubject::Validator(node), from, String::new(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
     /// Removes a validator that signed two roots. Evidence of another cluster, or against a key that is not in the set,
     /// is refused.
-    pub(crate) fn apply_evidence(&mut self, evidence: &Evidence, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn apply_evidence(&mut self, evidence: &Evidence, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.advance_time(evidence.now_ms);
         let (attestation, _) = evidence.check().map_err(|why| Rejection::Unsigned { why: why.to_string() })?;
         if attestation.cluster != self.meta.cluster {
@@ -301,15 +306,15 @@ impl State {
         }
 
         let from = self.validators.get(&evidence.validator).ok_or(Rejection::UnknownValidator)?.address.clone();
-        self.drop_validator(evidence.validator, fx);
+        self.drop_validator(evidence.validator, effects);
         let reason = format!("signed two roots for batch {}, attempt {}", attestation.batch, attestation.attempt);
         let change = ChangeLogEntry::new(ChangeSubject::Equivocation(evidence.validator), from, String::new());
-        self.store_validators(fx);
-        fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason, ..change });
+        self.store_validators(effects);
+        effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason, ..change });
         Ok(Reply::Changed { count: 1 })
     }
 
-    fn drop_validator(&mut self, node: NodeId, fx: &mut Effects) {
+    fn drop_validator(&mut self, node: NodeId, effects: &mut Effects) {
         let set = &mut self.validators;
         let has_connected = set.get(&node).is_some_and(|validator| validator.has_connected);
         set.set.retain(|validator| validator.node != node);
@@ -326,25 +331,25 @@ impl State {
             row.ready_validators.retain(|able| *able != node);
             row.unready_validators.retain(|(unable, _)| *unable != node);
             if before != (row.ready_validators.len(), row.unready_validators.len()) {
-                fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
+                effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
             }
         }
     }
 
-    pub(super) fn store_validators(&self, fx: &mut Effects) {
-        fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
-        fx.events.push(ClusterEvent::Validators { version: self.validators.version });
+    pub(super) fn store_validators(&self, effects: &mut Effects) {
+        effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+        effects.events.push(ClusterEvent::Validators { version: self.validators.version });
     }
 
     pub(crate) fn mark_connected(
         &mut self,
         connected: ValidatorConnected,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let set = &mut self.validators;
         let row = set.set.iter_mut().find(|row| row.node == connected.validator).ok_or(Rejection::UnknownValidator)?;
         if !core::mem::replace(&mut row.has_connected, true) {
-            fx.writes.push(RowWrite::Validators(Box::new(set.clone())));
+            effects.writes.push(RowWrite::Validators(Box::new(set.clone())));
         }
         Ok(Reply::Done)
     }
@@ -352,7 +357,7 @@ impl State {
     pub(crate) fn store_readiness(
         &mut self,
         readiness: &PolicyReadiness,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let validator = self.validators.get(&readiness.validator).ok_or(Rejection::UnknownValidator)?;
         let name = if validator.name.is_empty() { validator.node.short() } else { validator.name.clone() };
@@ -374,8 +379,8 @@ impl State {
             return Ok(Reply::Done);
         }
 
-        fx.writes.push(RowWrite::Policy(readiness.policy, Some(Box::new(row.clone()))));
-        fx.events.push(ClusterEvent::Policy {
+        effects.writes.push(RowWrite::Policy(readiness.policy, Some(Box::new(row.clone()))));
+        effects.events.push(ClusterEvent::Policy {
             slot: Slot::Signing,
             policy: Some(readiness.policy),
             kind: if why.is_none() { PolicyEventKind::Ready } else { PolicyEventKind::Unready },

@@ -68,11 +68,11 @@ impl State {
         self.slot_mut(slot).row.scheduled = Some(ScheduledActivation::activation(settled.next(), policy));
 
         // The rounds may be from before an upgrade, whose rules would misread the candidate's schema.
-        let fx = &mut Effects::default();
+        let effects = &mut Effects::default();
         let level = self.meta.level;
         self.meta.level = level.max(row.schema().feature().level());
-        self.upgrade_memory(level, fx);
-        self.activate_scheduled(slot, settled.next(), fx);
+        self.upgrade_memory(level, effects);
+        self.activate_scheduled(slot, settled.next(), effects);
         self.meta.level = level;
 
         // Members that the active policy excluded do not count towards the new policy's cap.

@@ -57,7 +57,7 @@ pub(crate) fn apply_memory_change<T>(
     answer: &CheckedAnswer<'_, T>,
     rows: &[(&NodeId, &mut Member)],
     applies_to: impl Fn(&Member) -> bool,
-    fx: &mut Effects,
+    effects: &mut Effects,
 ) {
     let row_bytes = memory.row_bytes;
     let policy_bytes = answer.description.memory_bytes as usize;
@@ -82,12 +82,12 @@ pub(crate) fn apply_memory_change<T>(
             let row = bytes.get_mut((number % BLOCK_MEMBERS) as usize * row_bytes..).unwrap_or_default();
             row.iter_mut().zip(xor).for_each(|(byte, xor)| *byte ^= xor);
         }
-        if fx.mode != Mode::Simulated {
+        if effects.mode != Mode::Simulated {
             changed_blocks.insert(block);
         }
     }
 
-    fx.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
+    effects.writes.extend(changed_blocks.into_iter().map(|block| RowWrite::Memory {
         slot,
         place: MemoryPlace::PRESENT,
         block,

@@ -125,7 +125,7 @@ impl Settings {
 
 impl State {
     /// Ends the ban of a member that is back, and starts its probation. Does nothing for a member without such a ban.
-    pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, fx: &mut Effects) {
+    pub(crate) fn end_ban(&mut self, node: NodeId, now_ms: u64, effects: &mut Effects) {
         let stores_last_bans = self.stores_last_bans();
         let Some(member) = self.members.get_mut(&node) else { return };
         let from = member.recorded_standing(self.meta.level);
@@ -151,10 +151,10 @@ impl State {
         }
 
         let number = member.profile.number;
-        fx.store_profile(node, member);
-        fx.store_hot(number);
-        fx.add_move(Move {
-            index: fx.index,
+        effects.store_profile(node, member);
+        effects.store_hot(number);
+        effects.add_move(Move {
+            index: effects.index,
             node,
             round: self.meta.settled,
             now_ms,
@@ -168,7 +168,7 @@ impl State {
 
         // Misses from before the ban must not cause another ban.
         if starts_afresh {
-            self.clear_memories(Slot::Ban, number, fx);
+            self.clear_memories(Slot::Ban, number, effects);
         }
     }
 
@@ -181,20 +181,20 @@ impl State {
     }
 
     /// A ban that was a mistake must not lengthen the next one.
-    pub(crate) fn forget_last_ban(&mut self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn forget_last_ban(&mut self, node: NodeId, effects: &mut Effects) {
         if let Some(member) = self.members.get_mut(&node).filter(|member| member.profile.last_ban.is_some()) {
             member.profile.last_ban = None;
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
     }
 
     /// Shortens bans and suspensions to the longest ban that new settings allow. Bans are counted in rounds, so a ban
     /// that began with rounds of half a second would last for centuries once a round takes an hour.
-    pub(crate) fn shorten_bans(&mut self, fx: &mut Effects) {
+    pub(crate) fn shorten_bans(&mut self, effects: &mut Effects) {
         let latest = self.meta.settings.latest_ban_end(self.meta.settled);
         for member in self.members.values_mut().filter(|member| member.hot.until > latest) {
             member.hot.until = latest;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
     }
 
@@ -246,7 +246,7 @@ impl State {
         nodes: &[NodeId],
         rounds: u64,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let (nodes, until) = self.check_ban(nodes, rounds)?;
         let count = nodes.len() as u64;
@@ -258,12 +258,12 @@ impl State {
 
         for node in &nodes {
             let Some(strikes) = self.members.get(node).map(|member| member.hot.strikes) else { continue };
-            self.override_standing(*node, Standing::Banned, strikes, until, decision, fx);
+            self.override_standing(*node, Standing::Banned, strikes, until, decision, effects);
         }
-        self.record_bans(None, fx);
+        self.record_bans(None, effects);
 
-        decision.log_change(subject, from, format!("banned through round {until}"), fx);
-        fx.events.push(ClusterEvent::Disconnect(nodes.into_iter().collect()));
+        decision.log_change(subject, from, format!("banned through round {until}"), effects);
+        effects.events.push(ClusterEvent::Disconnect(nodes.into_iter().collect()));
         Ok(Reply::Changed { count })
     }
 
@@ -272,23 +272,23 @@ impl State {
         &mut self,
         nodes: &[NodeId],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let nodes = self.select_members(nodes)?;
         for node in &nodes {
-            self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
-            self.forget_last_ban(*node, fx);
+            self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, effects);
+            self.forget_last_ban(*node, effects);
             let Some(number) = self.members.get(node).map(|member| member.profile.number) else { continue };
-            self.clear_memories(Slot::Ban, number, fx);
+            self.clear_memories(Slot::Ban, number, effects);
         }
 
         if let Some(node) = nodes.first()
             && nodes.len() == 1
         {
-            decision.log_change(ChangeSubject::LiftOne(*node), String::new(), format!("{node} is good"), fx);
+            decision.log_change(ChangeSubject::LiftOne(*node), String::new(), format!("{node} is good"), effects);
         } else {
             let to = format!("{} members are good", nodes.len());
-            decision.log_change(ChangeSubject::LiftSeveral, String::new(), to, fx);
+            decision.log_change(ChangeSubject::LiftSeveral, String::new(), to, effects);
         }
         Ok(Reply::Changed { count: nodes.len() as u64 })
     }
@@ -319,7 +319,7 @@ impl State {
         policy: Digest,
         since: RoundId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let affected = self.affected_by_policy(policy, since);
         for (node, is_excluded) in &affected {
@@ -327,13 +327,13 @@ impl State {
             // Only a member that is back has this policy's ban as its last one.
             let has_served = member.hot.standing == Standing::Probation && member.profile.decided_by == Some(policy);
             if *is_excluded {
-                self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, fx);
+                self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, effects);
             } else {
-                self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, fx);
+                self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, effects);
             }
-            self.clear_memory_of(policy, *node, fx);
+            self.clear_memory_of(policy, *node, effects);
             if has_served {
-                self.forget_last_ban(*node, fx);
+                self.forget_last_ban(*node, effects);
             }
         }
 
@@ -341,15 +341,15 @@ impl State {
         let lifted = affected.iter().filter(|(_, is_excluded)| *is_excluded).count();
         let from = format!("by {policy} since round {since}");
         let to = format!("{lifted} members are good, {} were held", all - lifted);
-        decision.log_change(ChangeSubject::LiftByPolicy, from, to, fx);
+        decision.log_change(ChangeSubject::LiftByPolicy, from, to, effects);
         Ok(Reply::Changed { count: all as u64 })
     }
 
     /// Clears a member's row in each memory that a ban policy may have written to.
-    fn clear_memory_of(&mut self, policy: Digest, node: NodeId, fx: &mut Effects) {
+    fn clear_memory_of(&mut self, policy: Digest, node: NodeId, effects: &mut Effects) {
         let Some(number) = self.members.get(&node).map(|member| member.profile.number) else { return };
         for place in self.lifted_places(policy) {
-            self.slot_mut(Slot::Ban).clear_row(Slot::Ban, place, number, fx);
+            self.slot_mut(Slot::Ban).clear_row(Slot::Ban, place, number, effects);
         }
     }
 
@@ -377,7 +377,7 @@ impl State {
         strikes: u16,
         until: RoundId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let Some(member) = self.members.get_mut(&node) else { return };
         let from = member.recorded_standing(self.meta.level);
@@ -399,7 +399,7 @@ impl State {
         if !to.is_excluded() {
             hot.excluded_at = RoundId(0);
         }
-        fx.store_hot(member.profile.number);
+        effects.store_hot(member.profile.number);
 
         if !is_same {
             member.hot.serves_ban = false;
@@ -410,8 +410,8 @@ impl State {
                 member.note_restriction_change(self.meta.level, decision.now_ms);
             }
 
-            fx.store_profile(node, member);
-            fx.add_move(Move {
+            effects.store_profile(node, member);
+            effects.add_move(Move {
                 index: LogIndex(0),
                 node,
                 round: self.meta.settled,

@@ -225,14 +225,14 @@ pub struct BanRecord {
 
 impl State {
     /// Adds a record for each ban of the command. For a settlement, call this before the queue changes.
-    pub(crate) fn record_bans(&self, settle: Option<&Settle>, fx: &mut Effects) {
+    pub(crate) fn record_bans(&self, settle: Option<&Settle>, effects: &mut Effects) {
         if !self.has(Feature::BanGrounds) {
             return;
         }
 
         let mut hits = Hits::default();
         let mut bans = Vec::new();
-        for write in &fx.writes {
+        for write in &effects.writes {
             let RowWrite::Move(moved) = write else { continue };
             hits.count(moved);
             if moved.to == Standing::Banned {
@@ -255,7 +255,7 @@ impl State {
             }
 
             let last_up = self.members.get(&moved.node).map(|member| member.hot.last_up).unwrap_or_default();
-            fx.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
+            effects.writes.push(RowWrite::Ban(Box::new(BanRecord { moved, last_up, others, grounds })));
         }
     }
 }

@@ -136,7 +136,7 @@ impl State {
     }
 
     /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
-    pub(crate) fn note_raised_limits(&mut self, fx: &mut Effects) {
+    pub(crate) fn note_raised_limits(&mut self, effects: &mut Effects) {
         if !self.has(Feature::LoweredLimits) {
             return;
         }
@@ -146,7 +146,7 @@ impl State {
             let row = &mut self.slot_mut(slot).row;
             if row.raised_limits != raised {
                 row.raised_limits = raised;
-                fx.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
             }
         }
     }

@@ -89,7 +89,7 @@ impl State {
     }
 
     /// Stops holding the members that have left. Returns the number of held members outside of the queue.
-    pub(crate) fn release_departed_members(&mut self, fx: &mut Effects) -> usize {
+    pub(crate) fn release_departed_members(&mut self, effects: &mut Effects) -> usize {
         if !self.slot(Slot::Ban).row.has_held_moves {
             return 0;
         }
@@ -100,7 +100,7 @@ impl State {
         for node in departed {
             let Some(member) = self.members.get_mut(&node) else { continue };
             member.hot.is_held = false;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
 
         self.members.values().filter(|member| member.hot.is_held && !member.hot.queue_state.is_queued()).count()
@@ -115,11 +115,11 @@ impl State {
     }
 
     /// Ends the hold of the ban slot. The caller stores the slot's row.
-    pub(crate) fn end_hold(&mut self, fx: &mut Effects) {
+    pub(crate) fn end_hold(&mut self, effects: &mut Effects) {
         self.slot_mut(Slot::Ban).row.has_held_moves = false;
         for member in self.members.values_mut().filter(|member| member.hot.is_held) {
             member.hot.is_held = false;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
     }
 }

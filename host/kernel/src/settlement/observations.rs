@@ -10,7 +10,7 @@ use crate::{Effects, Feature, FeatureLevel, legacy};
 
 impl Settlement<'_> {
     /// Stores the observations of each member, and adds its presence to the round's record.
-    pub(super) fn store_observations(&mut self, fx: &mut Effects) {
+    pub(super) fn store_observations(&mut self, effects: &mut Effects) {
         let report = &self.settle.report;
         let outage = SuperOutage::of(report, self.meta);
 
@@ -30,21 +30,21 @@ impl Settlement<'_> {
             let number = member.profile.summary().number;
             self.record.members.push(number);
             self.record.presence.push(hot.presence.code());
-            fx.store_hot(number);
+            effects.store_hot(number);
         }
         self.record.counts = (up, down, unknown);
 
-        self.store_reported_addresses(fx);
+        self.store_reported_addresses(effects);
     }
 
-    fn store_reported_addresses(&mut self, fx: &mut Effects) {
+    fn store_reported_addresses(&mut self, effects: &mut Effects) {
         for reported in &self.settle.report.addresses {
             let Some((node, member)) = self.rows.get_mut(reported.index as usize) else { continue };
             let address = if reported.value.is_empty() { None } else { Some(reported.value.clone()) };
             let is_valid = is_printable(&reported.value, PONG_ADDRESS_CHARS);
             if is_valid && member.profile.address != address {
                 member.profile.address = address;
-                fx.store_profile(**node, member);
+                effects.store_profile(**node, member);
             }
         }
     }

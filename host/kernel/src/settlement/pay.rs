@@ -13,7 +13,7 @@ use crate::{Digest, Effects, Feature, FeatureLevel, Meta, Points, RewardColumns,
 
 impl Settlement<'_> {
     /// Pays the reward policy's points, and applies its tariff and the change of its memory.
-    pub(super) fn pay(&mut self, fx: &mut Effects) {
+    pub(super) fn pay(&mut self, effects: &mut Effects) {
         // There is no fair way to repair a wrong answer. Without a valid one nobody is paid, but the round goes on.
         let members_for_points = self.members_for_points;
         let checked = self.check_answer(
@@ -43,7 +43,7 @@ impl Settlement<'_> {
         // The policy must not remember a payment to a member to which its answer did not apply.
         let Self { rows, reward, .. } = self;
         let applies_to = |member: &Member| eligibility.includes(member);
-        apply_memory_change(Slot::Reward, &mut reward.memory, &answer, rows, applies_to, fx);
+        apply_memory_change(Slot::Reward, &mut reward.memory, &answer, rows, applies_to, effects);
     }
 
     fn pay_nobody(&mut self) {

@@ -82,11 +82,11 @@ impl State {
     }
 
     /// Until the next pay, no pause counts as a stop.
-    pub(crate) fn accept_pause(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Reply {
+    pub(crate) fn accept_pause(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Reply {
         let flow = self.meta.policy_usage.as_mut().and_then(|usage| usage.pay_flow.as_mut());
         if let Some(flow) = flow.filter(|flow| flow.is_expected) {
             flow.is_expected = false;
-            decision.log_change(ChangeSubject::PayPause, "".into(), flow.pause.to_string(), fx);
+            decision.log_change(ChangeSubject::PayPause, "".into(), flow.pause.to_string(), effects);
         }
         Reply::Done
     }

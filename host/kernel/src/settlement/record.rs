@@ -11,9 +11,9 @@ use crate::{
 
 impl State {
     /// The round's record. The results are still empty; the settlement fills them in.
-    pub(super) fn new_record(&self, settle: &Settle, now_ms: u64, fx: &Effects) -> RoundRecord {
+    pub(super) fn new_record(&self, settle: &Settle, now_ms: u64, effects: &Effects) -> RoundRecord {
         let members = self.queue.len();
-        let is_simulated = fx.mode == Mode::Simulated;
+        let is_simulated = effects.mode == Mode::Simulated;
         let (banned, left) = if is_simulated { (0, 0) } else { self.count_outside_queue() };
         let is_trusted = !settle.report.guard_result.is_suspect();
         let may_judge = is_trusted || self.has(Feature::RecoveryInSuspectRounds);
@@ -22,7 +22,7 @@ impl State {
             round: settle.round,
             term: settle.term,
             now_ms,
-            index: fx.index,
+            index: effects.index,
             digest: if is_simulated { Digest::default() } else { settle.digest() },
             guard_result: settle.report.guard_result,
             counts: (0, 0, 0),
@@ -51,13 +51,13 @@ impl State {
 }
 
 /// Adds the finished record to the outcome of the settlement.
-pub(super) fn store_record(mut record: RoundRecord, fx: &mut Effects) {
+pub(super) fn store_record(mut record: RoundRecord, effects: &mut Effects) {
     // Only a stored round has readers that look members up by number.
-    if fx.mode == Mode::Stored {
+    if effects.mode == Mode::Stored {
         sort_by_number(&mut record);
-        fx.events.push(ClusterEvent::Round(Box::new(record.clone())));
+        effects.events.push(ClusterEvent::Round(Box::new(record.clone())));
     }
-    fx.writes.push(RowWrite::Round(Box::new(record)));
+    effects.writes.push(RowWrite::Round(Box::new(record)));
 }
 
 /// Sorts a record's columns by member number. They were built in the order of the queue.

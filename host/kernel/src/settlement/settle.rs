@@ -42,35 +42,35 @@ use crate::{
 
 impl State {
     /// Ends a round, in the six steps of this module's head.
-    pub(crate) fn settle(&mut self, settle: &Settle, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn settle(&mut self, settle: &Settle, effects: &mut Effects) -> Result<Reply, Rejection> {
         // 1. A rejection must change nothing, so all checks come before the first change.
         self.check_settlement(settle)?;
         let now_ms = self.advance_time_unchecked(settle.now_ms);
-        let mut record = self.new_record(settle, now_ms, fx);
+        let mut record = self.new_record(settle, now_ms, effects);
 
         // 2. Which answers apply to a member depends on its presence, so the observations are stored first.
-        self.store_facts(&settle.report, &mut record, fx);
-        let mut settlement = self.begin_settlement(settle, &mut record, fx);
-        settlement.store_observations(fx);
+        self.store_facts(&settle.report, &mut record, effects);
+        let mut settlement = self.begin_settlement(settle, &mut record, effects);
+        settlement.store_observations(effects);
 
         // 3. A member that is suspended or banned in this round must earn nothing, so standings change before points.
-        settlement.apply_judgement(fx);
+        settlement.apply_judgement(effects);
 
         // 4. The reward policy did not know the new standings. The host withholds the points of excluded members.
-        settlement.pay(fx);
+        settlement.pay(effects);
 
         // 5. The report refers to members by their positions, so the queue changes after everything that reads it.
-        self.count_round(settle, &mut record, fx);
-        self.note_checks(&settle.report, &mut record, fx);
-        self.note_settled(&settle.report, &record, fx);
-        self.update_members(settle.round, fx);
+        self.count_round(settle, &mut record, effects);
+        self.note_checks(&settle.report, &mut record, effects);
+        self.note_settled(&settle.report, &record, effects);
+        self.update_members(settle.round, effects);
 
         // 6. Policies and settings change only here, between two rounds, so no round mixes old and new ones.
-        self.note_policy_calls(settle, &record, fx);
-        self.activate_scheduled_changes(settle.round.next(), fx);
+        self.note_policy_calls(settle, &record, effects);
+        self.activate_scheduled_changes(settle.round.next(), effects);
 
-        self.store_holdings_digest(fx.mode);
-        store_record(record, fx);
+        self.store_holdings_digest(effects.mode);
+        store_record(record, effects);
         Ok(Reply::Settled { round: settle.round })
     }
 
@@ -116,10 +116,10 @@ impl State {
     }
 
     /// Stores the [facts](crate::round::facts) that people read. A simulation needs only the decisions.
-    fn store_facts(&mut self, report: &Report, record: &mut RoundRecord, fx: &mut Effects) {
-        if fx.mode != Mode::Simulated {
+    fn store_facts(&mut self, report: &Report, record: &mut RoundRecord, effects: &mut Effects) {
+        if effects.mode != Mode::Simulated {
             self.renew_lone_excuse(report);
-            self.note_facts(report, record, fx);
+            self.note_facts(report, record, effects);
         }
     }
 
@@ -128,13 +128,13 @@ impl State {
         &'a mut self,
         settle: &'a Settle,
         record: &'a mut RoundRecord,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Settlement<'a> {
         // The limit of points must not fall when members leave, so the state remembers their highest number.
         let members_for_points = self.members_for_points(self.queue.len());
         self.note_most_members(members_for_points);
 
-        let held_outside_queue = self.release_departed_members(fx);
+        let held_outside_queue = self.release_departed_members(effects);
 
         // Banned members count towards the limit of exclusions, although they are no longer in the queue.
         let [reward, ban, ..] = &mut self.slots;
@@ -150,7 +150,7 @@ impl State {
         }
 
         Settlement {
-            mode: fx.mode,
+            mode: effects.mode,
             settle,
             record,
             rows,
@@ -166,22 +166,22 @@ impl State {
     }
 
     /// Adds the round to the history of bans, and to the uptime and the time away of each member.
-    fn count_round(&mut self, settle: &Settle, record: &mut RoundRecord, fx: &mut Effects) {
+    fn count_round(&mut self, settle: &Settle, record: &mut RoundRecord, effects: &mut Effects) {
         // No decision depends on these, so a simulation skips them.
-        if fx.mode != Mode::Simulated {
+        if effects.mode != Mode::Simulated {
             if !self.has(Feature::RoundExceptions) {
                 record.exceptions = None;
             }
-            self.record_bans(Some(settle), fx);
-            self.count_uptime(record, fx);
+            self.record_bans(Some(settle), effects);
+            self.count_uptime(record, effects);
         }
-        self.count_time_away(record, fx);
+        self.count_time_away(record, effects);
     }
 
     /// Makes the round the last settled one, with what the next round must know of its supers and its guard.
-    fn note_settled(&mut self, report: &Report, record: &RoundRecord, fx: &mut Effects) {
-        self.note_seats(report, record.round, fx);
-        self.note_guard(record, fx);
+    fn note_settled(&mut self, report: &Report, record: &RoundRecord, effects: &mut Effects) {
+        self.note_seats(report, record.round, effects);
+        self.note_guard(record, effects);
 
         self.meta.settled = record.round;
         self.meta.settled_ms = record.now_ms;
@@ -198,7 +198,7 @@ impl State {
     }
 
     /// Stores the report's data about the supers. A removed super is forgotten when its grace period is over.
-    fn note_seats(&mut self, report: &Report, round: RoundId, fx: &mut Effects) {
+    fn note_seats(&mut self, report: &Report, round: RoundId, effects: &mut Effects) {
         for row in self.meta.seats.iter_mut().chain(&mut self.meta.removed_seats) {
             if let Some(seat) = report.seats.iter().find(|seat| seat.seat == row.seat) {
                 row.reported = seat.reported;
@@ -207,11 +207,11 @@ impl State {
                 row.load_rounds = seat.load_rounds;
             }
         }
-        self.forget_seats(|row| !row.reported && row.grace_until <= round, fx);
+        self.forget_seats(|row| !row.reported && row.grace_until <= round, effects);
     }
 
     /// Stores whether the round is trusted. Alerts the operator after several suspect rounds in a row.
-    fn note_guard(&mut self, record: &RoundRecord, fx: &mut Effects) {
+    fn note_guard(&mut self, record: &RoundRecord, effects: &mut Effects) {
         self.meta.suspect = record.guard_result.is_suspect();
         if !self.meta.suspect {
             self.meta.suspect_rounds = 0;
@@ -222,31 +222,31 @@ impl State {
         self.meta.suspect_rounds = self.meta.suspect_rounds.saturating_add(1);
         let rounds = self.meta.suspect_rounds;
         if u64::from(rounds).is_multiple_of(self.meta.settings.suspect_rounds) {
-            fx.events.push(ClusterEvent::AskOperator { round: record.round, rounds });
+            effects.events.push(ClusterEvent::AskOperator { round: record.round, rounds });
         }
     }
 
     /// Builds the queue of the next round.
-    fn update_members(&mut self, round: RoundId, fx: &mut Effects) {
-        self.replace_keys(fx);
-        self.update_queue(round, fx);
+    fn update_members(&mut self, round: RoundId, effects: &mut Effects) {
+        self.replace_keys(effects);
+        self.update_queue(round, effects);
 
         // `apply` has no timer, so the settlement also deletes what has expired.
-        self.drop_empty_wallets(self.meta.confirmed_ms(), fx);
+        self.drop_empty_wallets(self.meta.confirmed_ms(), effects);
         self.drop_expired_permits();
         if self.has(Feature::LongTermLimits) {
-            self.drop_expired_answers(fx);
+            self.drop_expired_answers(effects);
         }
     }
 
     /// Stores what the policies used and paid, and counts their faults. Too many faults schedule a rollback.
-    fn note_policy_calls(&mut self, settle: &Settle, record: &RoundRecord, fx: &mut Effects) {
+    fn note_policy_calls(&mut self, settle: &Settle, record: &RoundRecord, effects: &mut Effects) {
         self.store_policy_usage(settle);
         self.note_pay(record);
         for part in record.slots.iter().filter(|part| part.called) {
-            self.count_fault(part.slot, settle.round, part.fault.as_ref(), fx);
+            self.count_fault(part.slot, settle.round, part.fault.as_ref(), effects);
         }
-        self.drop_stale_policies(settle.round, fx);
+        self.drop_stale_policies(settle.round, effects);
     }
 
     /// Stores the resources that the policies needed. Skips a policy that returned no answer, and a reward policy that
@@ -272,16 +272,16 @@ impl State {
     }
 
     /// Activates the policies and settings that are due from the round `next`.
-    fn activate_scheduled_changes(&mut self, next: RoundId, fx: &mut Effects) {
+    fn activate_scheduled_changes(&mut self, next: RoundId, effects: &mut Effects) {
         for slot in Slot::ALL {
-            self.stop_unapproved(slot, next, fx);
-            self.activate_scheduled(slot, next, fx);
+            self.stop_unapproved(slot, next, effects);
+            self.activate_scheduled(slot, next, effects);
         }
-        self.activate_scheduled_settings(next, fx);
+        self.activate_scheduled_settings(next, effects);
     }
 
     /// Activates settings that are due from the next round.
-    pub(crate) fn activate_scheduled_settings(&mut self, next: RoundId, fx: &mut Effects) {
+    pub(crate) fn activate_scheduled_settings(&mut self, next: RoundId, effects: &mut Effects) {
         let are_settings_due = self.meta.settings_next.as_ref().is_some_and(|(from, _)| *from <= next);
         let are_versions_due = self.meta.versions_next.as_ref().is_some_and(|(from, _)| *from <= next);
         if !are_settings_due && !are_versions_due {
@@ -291,18 +291,18 @@ impl State {
         if are_settings_due && let Some((_, settings)) = self.meta.settings_next.take() {
             let turns_checks_off = settings.check_mode() == CheckMode::Off && self.check_mode() != CheckMode::Off;
             if turns_checks_off {
-                self.forget_checks(fx);
+                self.forget_checks(effects);
             }
             self.begin_shortening(&settings, next);
             self.meta.settings = settings;
-            self.note_raised_limits(fx);
+            self.note_raised_limits(effects);
         }
         if are_versions_due && let Some((_, versions)) = self.meta.versions_next.take() {
             self.set_accepted_versions(&versions);
         }
 
         self.meta.settings_version = self.meta.settings_version.saturating_add(1);
-        self.shorten_bans(fx);
+        self.shorten_bans(effects);
     }
 
     /// Each super signs this digest in its next partial report, which reveals a super whose state differs.

@@ -32,17 +32,17 @@ use decision::StandingDecision;
 
 impl<'a> Settlement<'a> {
     /// Applies the ban policy's answer, within the guardrails.
-    pub(super) fn apply_judgement(&mut self, fx: &mut Effects) {
+    pub(super) fn apply_judgement(&mut self, effects: &mut Effects) {
         // The supers may be the cause of missing members, so only answers have an effect in a suspect round.
         if self.settle.report.guard_result.is_suspect() {
-            return self.apply_recoveries(fx);
+            return self.apply_recoveries(effects);
         }
 
         // These follow from the round itself, so they happen even if the policy has failed or there is none.
         self.count_probation();
-        self.drop_answered_strikes(fx);
+        self.drop_answered_strikes(effects);
         if self.ban.row.active.is_none() {
-            return self.end_probations(fx);
+            return self.end_probations(effects);
         }
         let Some(answer) = self.checked_judgement() else { return };
 
@@ -52,7 +52,7 @@ impl<'a> Settlement<'a> {
         for (at, (request, ruling)) in requests.into_iter().zip(rulings).enumerate() {
             if let Some(decision) = self.decide_standing(at, request, &answer, ruling) {
                 self.update_pending_ban(at, request, &answer, ruling);
-                self.apply_decision(at, &decision, fx);
+                self.apply_decision(at, &decision, effects);
                 if let Some((_, member)) = self.rows.get(at) {
                     self.record.note_ruling(member, request.standing, request.is_pending, ruling);
                 }
@@ -64,8 +64,8 @@ impl<'a> Settlement<'a> {
         // The policy must not remember a miss of a member that was not judged.
         let Self { rows, ban, meta, .. } = self;
         let applies_to = |member: &Member| judgement_applies(member, meta.settled);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, applies_to, fx);
-        self.note_held(fx);
+        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, applies_to, effects);
+        self.note_held(effects);
     }
 
     /// The ban policy's answer; `None` if it was not called, or has a fault. The round's record gets that fault.
@@ -81,7 +81,7 @@ impl<'a> Settlement<'a> {
 
     /// Clears the strikes of members that answered, in each saved memory that has nothing but strikes. Its policy may count
     /// consecutive misses, and an answer ends the series.
-    fn drop_answered_strikes(&mut self, fx: &mut Effects) {
+    fn drop_answered_strikes(&mut self, effects: &mut Effects) {
         let rows = self.ban.saved_rows();
         let previous = self.ban.row.previous.and_then(|digest| self.policies.get(&digest));
         let has_only_strikes = |place: MemoryPlace| match rows.iter().find(|row| row.place == place) {
@@ -95,7 +95,7 @@ impl<'a> Settlement<'a> {
 
         for place in places {
             for (_, member) in self.rows.iter().filter(|(_, member)| member.hot.presence == Presence::Up) {
-                self.ban.clear_row(Slot::Ban, place, member.profile.summary().number, fx);
+                self.ban.clear_row(Slot::Ban, place, member.profile.summary().number, effects);
             }
         }
     }
@@ -108,7 +108,7 @@ impl<'a> Settlement<'a> {
     }
 
     /// Ends probations that are over, if the slot has no policy. Otherwise they end with a policy's decision.
-    fn end_probations(&mut self, fx: &mut Effects) {
+    fn end_probations(&mut self, effects: &mut Effects) {
         let settled = self.meta.settled;
         for at in 0..self.rows.len() {
             let Some((_, member)) = self.rows.get(at) else { continue };
@@ -118,12 +118,12 @@ impl<'a> Settlement<'a> {
             }
 
             let decision = StandingDecision::end_of_probation(member.hot.strikes);
-            self.apply_decision(at, &decision, fx);
+            self.apply_decision(at, &decision, effects);
         }
     }
 
     /// Stores whether moves are held, and sends an event when the first one is.
-    fn note_held(&mut self, fx: &mut Effects) {
+    fn note_held(&mut self, effects: &mut Effects) {
         let has_held_member = self.held_outside_queue > 0 || self.rows.iter().any(|(_, member)| member.hot.is_held);
         let held = self.record.held > 0 || has_held_member;
         if self.ban.row.has_held_moves == held {
@@ -131,9 +131,9 @@ impl<'a> Settlement<'a> {
         }
 
         self.ban.row.has_held_moves = held;
-        fx.writes.push(RowWrite::Slot(Slot::Ban, Box::new(self.ban.row.clone())));
+        effects.writes.push(RowWrite::Slot(Slot::Ban, Box::new(self.ban.row.clone())));
         if held {
-            fx.events.push(ClusterEvent::Policy {
+            effects.events.push(ClusterEvent::Policy {
                 slot: Slot::Ban,
                 policy: self.ban.row.active,
                 kind: PolicyEventKind::Held,

@@ -63,7 +63,7 @@ impl Command {
 impl State {
     /// Checks that a signed request is what its author signed. Below feature level 5, supers of earlier releases cannot
     /// check that, so none does.
-    pub(crate) fn authenticate(&mut self, command: &Command, fx: &mut Effects) -> Result<(), Rejection> {
+    pub(crate) fn authenticate(&mut self, command: &Command, effects: &mut Effects) -> Result<(), Rejection> {
         if !self.has(Feature::AuthorSignatures) {
             return Ok(());
         }
@@ -77,11 +77,11 @@ impl State {
         if derived.as_ref() == Some(command) {
             return Ok(());
         }
-        Err(self.note_forgery(command.kind(), command.via(), fx))
+        Err(self.note_forgery(command.kind(), command.via(), effects))
     }
 
     /// Stores a forgery, and returns its rejection. The change log gets at most one line for each super and round.
-    pub(crate) fn note_forgery(&mut self, kind: &str, via: Option<NodeId>, fx: &mut Effects) -> Rejection {
+    pub(crate) fn note_forgery(&mut self, kind: &str, via: Option<NodeId>, effects: &mut Effects) -> Rejection {
         let meta = &mut self.meta;
         let leader = meta.leader.unwrap_or(NodeId([0; 32]));
         let via = via.filter(|via| meta.has_seat(*via)).unwrap_or(leader);
@@ -96,7 +96,7 @@ impl State {
 
         if before.is_none_or(|before| before.round != round) {
             let change = ChangeLogEntry::new(ChangeSubject::Forgery(kind.into(), via), String::new(), "refused".into());
-            fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
+            effects.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
         }
         Rejection::Forged
     }

@@ -156,13 +156,13 @@ impl State {
         &mut self,
         validator: &Validator,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if self.has(Feature::FileValidatorCheck) {
             let Validator { node, name, address, .. } = validator.clone();
             self.check_listed(&Applicant { node, name, address, role: TrustedRole::Validator })?;
         }
-        self.add_validator(validator, decision, fx)
+        self.add_validator(validator, decision, effects)
     }
 
     fn check_single_role(&self, applicant: &Applicant) -> Result<(), Rejection> {
@@ -176,12 +176,12 @@ impl State {
         &mut self,
         (digest, role, valid_ms): (Digest, TrustedRole, u64),
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if role == TrustedRole::Follower {
             return Err(Rejection::WrongRole);
         }
-        self.add_permit((digest, role, valid_ms), (None, format!("issued for a {}", role.name())), decision, fx)
+        self.add_permit((digest, role, valid_ms), (None, format!("issued for a {}", role.name())), decision, effects)
     }
 
     /// Lets a super of an earlier incarnation join again, with its [`return_secret`].
@@ -189,7 +189,7 @@ impl State {
         &mut self,
         node: NodeId,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<(), Rejection> {
         self.require(Feature::ReturningNodes)?;
         let digest = Digest::of(&return_secret(&self.meta.cluster, node));
@@ -198,7 +198,7 @@ impl State {
         self.issue_permit(
             (digest, TrustedRole::Super, RETURN_MS),
             Decision { now_ms: self.meta.stamp_ms, ..decision },
-            fx,
+            effects,
         )?;
         if let Some(permit) = self.permit_mut(digest) {
             permit.used_by = Some(node);
@@ -212,7 +212,7 @@ impl State {
         (digest, role, valid_ms): (Digest, TrustedRole, u64),
         (invitation, text): (Option<Invitation>, String),
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if !(1..=PERMIT_MS).contains(&valid_ms) {
             return Err(Rejection::Malformed {
@@ -240,7 +240,7 @@ impl State {
         }
 
         self.drop_expired_permits();
-        let creator = self.creator(fx).filter(|_| invitation.is_none());
+        let creator = self.creator(effects).filter(|_| invitation.is_none());
         let latest_ms = creator.and_then(|creator| creator.expires_ms).unwrap_or(u64::MAX);
         let expires_ms = decision.now_ms.saturating_add(valid_ms).min(latest_ms);
         let creator = creator.map(|creator| creator.name.clone());
@@ -248,7 +248,7 @@ impl State {
         let permit =
             Permit { digest, role, expires_ms, by: decision.by, used_by: None, is_spent: false, invitation, creator };
         self.meta.permits.get_or_insert_default().push(permit);
-        decision.log_change(ChangeSubject::Permit(digest), String::new(), text, fx);
+        decision.log_change(ChangeSubject::Permit(digest), String::new(), text, effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -256,11 +256,11 @@ impl State {
         &mut self,
         digest: Digest,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.permit_mut(digest).ok_or(Rejection::Permit(PermitError::Unknown))?.expires_ms = 0;
         self.drop_expired_permits();
-        decision.log_change(ChangeSubject::PermitRevoked(digest), String::new(), "revoked".to_string(), fx);
+        decision.log_change(ChangeSubject::PermitRevoked(digest), String::new(), "revoked".to_string(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -269,11 +269,11 @@ impl State {
         &mut self,
         matches: impl Fn(&Permit) -> bool,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let usable = self.permits(decision.now_ms).filter(|permit| !permit.is_spent && matches(permit));
         for digest in usable.map(|permit| permit.digest).collect::<Vec<_>>() {
-            let _exists = self.revoke_permit(digest, decision, fx);
+            let _exists = self.revoke_permit(digest, decision, effects);
         }
     }
 
@@ -283,12 +283,12 @@ impl State {
         digest: Digest,
         applicant: &Applicant,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let is_first_use = self.check_permit(digest, applicant, decision.now_ms)?.used_by.is_none();
         let is_validator = applicant.role == TrustedRole::Validator;
         if is_validator {
-            self.add_validator(&applicant.to_validator(), decision, fx)?;
+            self.add_validator(&applicant.to_validator(), decision, effects)?;
         }
 
         if let Some(permit) = self.permit_mut(digest).filter(|_| is_first_use) {
@@ -297,7 +297,7 @@ impl State {
                 ChangeSubject::Permit(digest),
                 String::new(),
                 format!("used by {}", applicant.node),
-                fx,
+                effects,
             );
         }
         Ok(Reply::Done)

@@ -79,7 +79,7 @@ impl State {
     }
 
     /// Removes all members from the queue without a strike. Standing, points, age and memory stay.
-    fn detach_members(&mut self, fx: &mut Effects) {
+    fn detach_members(&mut self, effects: &mut Effects) {
         let settled = self.meta.settled;
         for member in self.members.values_mut() {
             let hot = &mut member.hot;
@@ -91,7 +91,7 @@ impl State {
             hot.left_at = settled;
             hot.absence = Absence::RemovedBySupers;
             (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
 
         self.queue = [].into();
@@ -99,7 +99,7 @@ impl State {
         self.meta.group_joins.clear();
     }
 
-    pub(crate) fn restore(&mut self, restore: &Restore, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn restore(&mut self, restore: &Restore, effects: &mut Effects) -> Result<Reply, Rejection> {
         let from = self.meta.cluster.to_string();
         if restore.genesis == self.meta.cluster.genesis {
             return Err(Rejection::AlreadyFounded);
@@ -111,25 +111,25 @@ impl State {
 
         let backup_ms = self.meta.stamp_ms;
         let open_losses = self.open_losses(restore.level);
-        let now_ms = self.resume_time(restore.now_ms, fx);
+        let now_ms = self.resume_time(restore.now_ms, effects);
         let record_facts = self.record_facts();
         let before = core::mem::replace(&mut self.meta.cluster.genesis, restore.genesis);
 
         let level_before = self.meta.level;
         self.meta.level = level_before.max(restore.level);
-        self.restart_high_sequences(level_before, fx);
-        self.upgrade_checks(level_before, fx);
-        self.upgrade_hold(level_before, fx);
+        self.restart_high_sequences(level_before, effects);
+        self.upgrade_checks(level_before, effects);
+        self.upgrade_hold(level_before, effects);
         if restore.level.has(Feature::SharedMemory) {
-            self.upgrade_memory(level_before, fx);
+            self.upgrade_memory(level_before, effects);
         }
         self.begin_paid_lines(level_before);
-        self.keep_restored_pool(fx);
-        self.forget_passes(u8::MAX, fx);
+        self.keep_restored_pool(effects);
+        self.forget_passes(u8::MAX, effects);
 
         // A log can contain a restore by release 0.1.0. It is applied as that release did, so that all replicas agree.
         let earlier_sets = if restore.level.has(Feature::RestoreHistory) {
-            self.detach_members(fx);
+            self.detach_members(effects);
             let mut ancestors = self.meta.restored.take().unwrap_or_default().ancestors;
             ancestors.push(before);
             let surplus = ancestors.len().saturating_sub(ANCESTORS);
@@ -161,9 +161,9 @@ impl State {
 
         // An approval may have been used after the backup was made.
         self.meta.change_requests = None;
-        self.drop_attachments(fx);
+        self.drop_attachments(effects);
         if !open_losses.is_empty() {
-            self.report_differences(open_losses, fx);
+            self.report_differences(open_losses, effects);
         }
 
         // A permit may have been used, and any token revoked, after the backup was made.
@@ -177,25 +177,25 @@ impl State {
             load_rounds: 0,
             first_base: self.meta.settled.next(),
         }]);
-        self.forget_all_files(fx);
-        self.forget_pings_and_readiness(fx);
+        self.forget_all_files(effects);
+        self.forget_pings_and_readiness(effects);
 
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
-        self.forget_records(fx);
+        self.forget_records(effects);
         if restore.level.has(Feature::KeptRecords) {
             self.validators.add_facts(record_facts.for_level(self.meta.level));
         } else {
             self.validators.earlier = earlier_sets;
         }
         if self.validators != Validators::default() {
-            fx.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
+            effects.writes.push(RowWrite::Validators(Box::new(self.validators.clone())));
         }
 
-        self.drop_undone_requests(fx);
-        self.drop_uploads_in_progress(fx);
+        self.drop_undone_requests(effects);
+        self.drop_uploads_in_progress(effects);
 
         let to = self.meta.cluster.to_string();
-        fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
+        effects.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(ChangeSubject::Restore, from, to) });
         Ok(Reply::Done)
     }
 
@@ -212,10 +212,10 @@ impl State {
     }
 
     /// The restoring super has pinged no member and compiled no policy yet.
-    fn forget_pings_and_readiness(&mut self, fx: &mut Effects) {
+    fn forget_pings_and_readiness(&mut self, effects: &mut Effects) {
         for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by != 0) {
             member.hot.last_pinged_by = 0;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
 
         for (digest, row) in self.policies.iter_mut().filter(|(_, row)| row.is_acknowledged()) {
@@ -223,16 +223,16 @@ impl State {
             row.unready_seats.clear();
             row.ready_validators.clear();
             row.unready_validators.clear();
-            fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
+            effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
         }
     }
 
     /// Uploads in progress belong to the original cluster.
-    fn drop_uploads_in_progress(&mut self, fx: &mut Effects) {
+    fn drop_uploads_in_progress(&mut self, effects: &mut Effects) {
         let uploads: Vec<Digest> = self.uploads.keys().copied().collect();
         self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
         for component in uploads {
-            self.remove_upload(component, fx);
+            self.remove_upload(component, effects);
         }
     }
 }

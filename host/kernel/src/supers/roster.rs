@@ -21,7 +21,7 @@ use crate::{
 };
 
 impl State {
-    pub(crate) fn update_supers(&mut self, roster: &UpdateSupers, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn update_supers(&mut self, roster: &UpdateSupers, effects: &mut Effects) -> Result<Reply, Rejection> {
         self.check_roster(roster)?;
         let now_ms = self.advance_time(roster.now_ms);
         self.meta.membership_index = roster.membership_index;
@@ -33,8 +33,8 @@ impl State {
             let reason = roster.reason.clone().filter(|_| self.has(Feature::SuperRemovalReason)).unwrap_or_default();
             let subject = ChangeSubject::SuperRemoved(row.holder.display_name());
             let seat = format!("seat {}", row.seat);
-            fx.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });
-            self.forget_readiness(row.seat, fx);
+            effects.add_change(ChangeLogEntry { now_ms, reason, ..ChangeLogEntry::new(subject, seat, String::new()) });
+            self.forget_readiness(row.seat, effects);
             self.forget_file(row.holder.node);
         }
 
@@ -54,7 +54,7 @@ impl State {
         let free_seats = usize::from(SEATS).saturating_sub(remaining.len() + new.len());
         let surplus = self.meta.removed_seats.len().saturating_sub(free_seats);
         let freed_seats: Vec<Seat> = self.meta.removed_seats.iter().take(surplus).map(|row| row.seat).collect();
-        self.forget_seats(|row| freed_seats.contains(&row.seat), fx);
+        self.forget_seats(|row| freed_seats.contains(&row.seat), effects);
 
         for holder in new {
             let taken = |seat: u8| remaining.iter().chain(&self.meta.removed_seats).any(|row| row.seat.0 == seat);
@@ -71,7 +71,7 @@ impl State {
 
             let subject = ChangeSubject::SuperPromoted(row.holder.display_name());
             let seat = format!("seat {}", row.seat);
-            fx.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(subject, String::new(), seat) });
+            effects.add_change(ChangeLogEntry { now_ms, ..ChangeLogEntry::new(subject, String::new(), seat) });
             remaining.push(row);
             self.spend_permits(holder.node);
             self.note_rejoined(holder.node);
@@ -119,7 +119,7 @@ impl State {
 
     /// Frees the seats of the removed supers that `selects` selects, and clears their bits in `last_pinged_by` of all
     /// members.
-    pub(crate) fn forget_seats(&mut self, selects: impl Fn(&SeatRow) -> bool, fx: &mut Effects) {
+    pub(crate) fn forget_seats(&mut self, selects: impl Fn(&SeatRow) -> bool, effects: &mut Effects) {
         let forgotten = self.meta.removed_seats.extract_if(.., |row| selects(row));
         let bits = forgotten.filter(|row| row.seat.0 < SEATS).fold(0_u8, |bits, row| bits | 1 << row.seat.0);
         if bits == 0 {
@@ -128,14 +128,14 @@ impl State {
 
         for member in self.members.values_mut().filter(|member| member.hot.last_pinged_by & bits != 0) {
             member.hot.last_pinged_by &= !bits;
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
-        self.forget_passes(bits, fx);
+        self.forget_passes(bits, effects);
     }
 
     /// Deletes a removed super's reports that it can or cannot run policies. They do not apply to the next super on its
     /// seat.
-    fn forget_readiness(&mut self, seat: Seat, fx: &mut Effects) {
+    fn forget_readiness(&mut self, seat: Seat, effects: &mut Effects) {
         for (digest, row) in &mut self.policies {
             let before = row.ready_seats.len() + row.unready_seats.len();
             row.ready_seats.retain(|ready| *ready != seat);
@@ -143,7 +143,7 @@ impl State {
             if row.ready_seats.len() + row.unready_seats.len() == before {
                 continue;
             }
-            fx.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
+            effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
         }
     }
 }

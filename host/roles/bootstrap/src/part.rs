@@ -14,7 +14,7 @@ use net::cluster_time::system_time_ms;
 use prometheus_client::metrics::counter::Counter;
 use rest::metrics::Series;
 use rest::records::RecordReader;
-use rest::{Answer, App, Part, Routes};
+use rest::{Answer, App, RoleApi, Routes};
 use tokio::sync::watch;
 
 /// The data of a running bootstrap node.
@@ -27,7 +27,7 @@ pub struct BootstrapPart {
     pub requests: Counter,
 }
 
-impl Part for BootstrapPart {
+impl RoleApi for BootstrapPart {
     fn routes(self: Arc<Self>, _: &App) -> Routes {
         Routes::default()
     }

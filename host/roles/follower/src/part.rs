@@ -15,7 +15,7 @@ use records::RecordsPart;
 use records::metrics::add_records_behind;
 use rest::metrics::Series;
 use rest::records::RecordReader;
-use rest::{Answer, App, Part, Routes};
+use rest::{Answer, App, RoleApi, Routes};
 use tokio::sync::watch;
 
 use crate::announced_policies::KnownPolicies;
@@ -31,7 +31,7 @@ pub struct FollowerPart {
     pub metrics: FollowerMetrics,
 }
 
-impl Part for FollowerPart {
+impl RoleApi for FollowerPart {
     fn routes(self: Arc<Self>, app: &App) -> Routes {
         self.records.routes(app)
     }

@@ -14,7 +14,7 @@ use kernel::operator::names::NamedOperator;
 use rest::input::ReadLevel;
 use rest::metrics::Series;
 use rest::records::RecordReader;
-use rest::{Answer, Part, RouteTable, Routes};
+use rest::{Answer, RoleApi, RouteTable, Routes};
 use supernode::SuperPart;
 
 use crate::access::operators;
@@ -23,7 +23,7 @@ use crate::response::Freshness;
 use crate::{App, LocalValidators, ROUTES, status};
 
 /// Creates the REST API of a super.
-pub fn create_api(part: Arc<SuperPart>, local_validators: LocalValidators) -> Arc<dyn Part> {
+pub fn create_api(part: Arc<SuperPart>, local_validators: LocalValidators) -> Arc<dyn RoleApi> {
     Arc::new(SuperApi { part, local_validators, caches: Arc::default() })
 }
 
@@ -39,7 +39,7 @@ impl SuperApi {
     }
 }
 
-impl Part for SuperApi {
+impl RoleApi for SuperApi {
     fn page(self: Arc<Self>, app: &rest::App) -> Answer<'_, PageView> {
         let app = self.app(app);
         Box::pin(async move { Ok(app.read(Freshness::LOCAL, PageView::of).await?.body) })

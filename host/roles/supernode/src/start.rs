@@ -44,7 +44,7 @@ pub struct SuperOptions {
 }
 
 /// Creates the REST API of a super. The crate `routes` has it, and depends on this one.
-pub type CreateApi = Box<dyn FnOnce(Arc<SuperPart>) -> Arc<dyn rest::Part> + Send>;
+pub type CreateApi = Box<dyn FnOnce(Arc<SuperPart>) -> Arc<dyn rest::RoleApi> + Send>;
 
 /// Starts the role of a super.
 pub fn start(base: Base, options: SuperOptions, create_api: CreateApi) -> Starting {

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use records::RecordsPart;
 use rest::metrics::Series;
 use rest::records::RecordReader;
-use rest::{Answer, App, Part, Routes};
+use rest::{Answer, App, RoleApi, Routes};
 use tokio::sync::watch;
 
 use crate::metrics;
@@ -27,7 +27,7 @@ pub struct ValidatorPart {
     pub progress: watch::Receiver<Progress>,
 }
 
-impl Part for ValidatorPart {
+impl RoleApi for ValidatorPart {
     fn routes(self: Arc<Self>, app: &App) -> Routes {
         self.records.routes(app)
     }

@@ -33,7 +33,7 @@ pub struct Context {
     /// Whether anonymous readers see addresses.
     pub public_addresses: bool,
     /// What only nodes of its role have.
-    pub part: Arc<dyn Part>,
+    pub part: Arc<dyn RoleApi>,
 }
 
 impl Context {
@@ -51,7 +51,7 @@ impl Context {
 pub type Answer<'a, T> = BoxFuture<'a, Result<T, Problem>>;
 
 /// What a role adds to the API: its own routes, and its answers to the routes that all roles have.
-pub trait Part: Any + Send + Sync {
+pub trait RoleApi: Any + Send + Sync {
     /// The routes that only this role has.
     fn routes(self: Arc<Self>, app: &App) -> Routes;
 

@@ -1,7 +1,7 @@
 //! The part of the REST API that every role has: the steps of a request, the console, and the routes of status, health,
 //! metrics, events and records.
 //!
-//! A role implements [`Part`]. It brings its own routes as a [`RouteTable`], and its answers to the shared ones.
+//! A role implements [`RoleApi`]. It brings its own routes as a [`RouteTable`], and its answers to the shared ones.
 //! [`App::routers`] combines both. A route of another role gives an error that names a node to ask.
 //!
 //! Every request passes [`serve`], which limits the number and the duration of requests. Handlers read it through
@@ -54,5 +54,5 @@ pub mod tag;
 pub mod watch;
 
 pub use app::{App, ROUTES, Routers, store_failed};
-pub use context::{Answer, Context, Part, wrong_role};
+pub use context::{Answer, Context, RoleApi, wrong_role};
 pub use route_table::{Route, RouteTable, Routes, describe};

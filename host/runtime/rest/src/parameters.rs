@@ -14,12 +14,12 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use utoipa::IntoParams;
 
 use crate::input::{BODY_BYTES, JsonBody, QueryParams, body, json_problem, parse_object};
-use crate::route_table::Operation;
+use crate::route_table::RouteMethod;
 
 const DRY_RUN: &str = "dry_run";
 
 /// Refuses a query with a parameter that the operation does not declare.
-pub(crate) fn reject_undeclared(operation: &Operation, uri: &Uri) -> Result<(), Problem> {
+pub(crate) fn reject_undeclared(operation: &RouteMethod, uri: &Uri) -> Result<(), Problem> {
     let Some(declared) = operation.parameters.as_ref().filter(|_| uri.query().is_some()) else { return Ok(()) };
     // Browsers, probes and image proxies add parameters of their own.
     if !operation.path.starts_with("/v1/") || operation.path.ends_with(".svg") {

@@ -88,7 +88,7 @@ fn declared_operations(item: &mut path::PathItem) -> impl Iterator<Item = (Metho
 
 /// One method of one path, who may call it, and its handler.
 #[derive(Clone)]
-pub(crate) struct Operation<H = BoundHandler> {
+pub(crate) struct RouteMethod<H = BoundHandler> {
     pub(crate) path: String,
     pub(crate) method: Method,
     pub(crate) right: Right,
@@ -98,7 +98,7 @@ pub(crate) struct Operation<H = BoundHandler> {
 }
 
 /// Handlers that still need their state. The listeners and the nodes of a process share one table.
-pub struct RouteTable<S>(Vec<Operation<Handler<S>>>);
+pub struct RouteTable<S>(Vec<RouteMethod<Handler<S>>>);
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
@@ -107,7 +107,7 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
             for (path, mut item) in declaration().paths.paths {
                 for (method, operation) in declared_operations(&mut item) {
                     let parameters = Some(query_parameters(operation));
-                    operations.push(Operation { path: path.clone(), method, right, parameters, handler });
+                    operations.push(RouteMethod { path: path.clone(), method, right, parameters, handler });
                 }
             }
         }
@@ -115,10 +115,10 @@ impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     }
 
     pub fn with_state(&self, state: S) -> Routes {
-        let bind = |Operation { path, method, right, parameters, handler }: Operation<Handler<S>>| {
+        let bind = |RouteMethod { path, method, right, parameters, handler }: RouteMethod<Handler<S>>| {
             let state = state.clone();
             let handler: BoundHandler = Arc::new(move |request| handler(request, state.clone()));
-            Operation { path, method, right, parameters, handler }
+            RouteMethod { path, method, right, parameters, handler }
         };
         Routes(self.0.iter().cloned().map(bind).collect())
     }
@@ -145,7 +145,7 @@ pub fn describe<S>(routes: &[Route<S>]) -> OpenApi {
 
 /// Handlers with their state.
 #[derive(Default)]
-pub struct Routes(pub(crate) Vec<Operation>);
+pub struct Routes(pub(crate) Vec<RouteMethod>);
 
 impl Routes {
     pub fn merge(mut self, other: Self) -> Self {
@@ -162,7 +162,7 @@ impl Routes {
         handler: impl axum::handler::Handler<T, ()>,
     ) {
         let handler: BoundHandler = Arc::new(move |request| Box::pin(handler.clone().call(request, ())));
-        self.0.push(Operation { path: path.to_owned(), method, right, parameters: None, handler });
+        self.0.push(RouteMethod { path: path.to_owned(), method, right, parameters: None, handler });
     }
 
     pub(crate) fn has(&self, method: &Method, path: &str) -> bool {

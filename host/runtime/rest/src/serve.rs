@@ -24,7 +24,7 @@ use crate::cors::SubmissionOfAllowedPage;
 use crate::parameters::reject_undeclared;
 use crate::refusal_log::RefusalLog;
 use crate::repeats::RepeatMark;
-use crate::route_table::Operation;
+use crate::route_table::RouteMethod;
 use crate::tag::reject_unused_if_match;
 use crate::{App, Routes, compression, deadline, end_mark, events, health, request_id, requester, short_names, watch};
 
@@ -43,12 +43,12 @@ struct Endpoint {
     /// The pattern of the path, such as `/v1/nodes/{node}`.
     route: String,
     /// One for each method; empty for unknown paths.
-    operations: Vec<Operation>,
+    operations: Vec<RouteMethod>,
 }
 
 /// A router that only finds the path of a request. [`serve`] does the rest.
 pub fn router(routes: Routes, app: &App) -> Router {
-    let mut by_route = BTreeMap::<_, Vec<Operation>>::new();
+    let mut by_route = BTreeMap::<_, Vec<RouteMethod>>::new();
     for operation in routes.0 {
         let operations = by_route.entry(operation.path.clone()).or_default();
         // The second one would be ignored, and so would its right.
@@ -157,7 +157,7 @@ impl Endpoint {
         Ok(if wants_end_mark { end_mark::append(response) } else { response })
     }
 
-    fn operation_of(&self, request: &Request) -> Result<&Operation, Problem> {
+    fn operation_of(&self, request: &Request) -> Result<&RouteMethod, Problem> {
         let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
         if let Some(operation) = self.operations.iter().find(|operation| operation.method == method) {
             return Ok(operation);

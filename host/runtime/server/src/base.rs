@@ -24,7 +24,7 @@ use rest::capacity::Capacity;
 use rest::hook_test::{self, HookTest};
 use rest::metrics::Metrics;
 use rest::startup::StartupRouter;
-use rest::{App, Context, Part};
+use rest::{App, Context, RoleApi};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -151,7 +151,7 @@ impl Base {
     }
 
     /// Creates the data that the node's API shows.
-    pub fn context(&self, events: Events, part: Arc<dyn Part>) -> Arc<Context> {
+    pub fn context(&self, events: Events, part: Arc<dyn RoleApi>) -> Arc<Context> {
         Arc::new(Context {
             node: self.key.id(),
             name: self.config.name.clone(),

@@ -211,7 +211,7 @@ impl State {
         node: &NodeId,
         endpoint: Option<&Endpoint>,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if let Some(endpoint) = endpoint {
             self.check_endpoint(node, endpoint)?;
@@ -231,9 +231,9 @@ impl State {
             return Ok(Reply::Done);
         }
 
-        decision.log_change(ChangeSubject::Endpoint(*node), describe(before), describe(endpoint), fx);
+        decision.log_change(ChangeSubject::Endpoint(*node), describe(before), describe(endpoint), effects);
         member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
-        fx.store_profile(*node, member);
+        effects.store_profile(*node, member);
         Ok(Reply::Done)
     }
 

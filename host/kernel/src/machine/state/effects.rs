@@ -132,12 +132,12 @@ impl State {
     }
 
     /// Once a command is applied, adds the blocks of policy memory that it has marked, and notes those of members.
-    pub(super) fn store_blocks(&self, fx: &mut Effects, shared: &mut SharedRows) {
-        let marks = (0..).zip(&fx.changed_blocks);
+    pub(super) fn store_blocks(&self, effects: &mut Effects, shared: &mut SharedRows) {
+        let marks = (0..).zip(&effects.changed_blocks);
         shared.member_blocks.extend(marks.filter(|(_, is_changed)| **is_changed).map(|(block, _)| block));
-        for (slot, place, block) in core::mem::take(&mut fx.cleared_blocks) {
+        for (slot, place, block) in core::mem::take(&mut effects.cleared_blocks) {
             let bytes = self.slot(slot).memory_at(place).and_then(|memory| memory.blocks.get(&block)).cloned();
-            fx.writes.push(RowWrite::Memory { slot, place, block, bytes });
+            effects.writes.push(RowWrite::Memory { slot, place, block, bytes });
         }
     }
 

@@ -276,7 +276,7 @@ impl State {
         &mut self,
         table: &LabelTable,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         check_keys(table.keys.iter())?;
         if !table.rows.is_sorted_by(|(one, _), (next, _)| one < next) {
@@ -299,9 +299,14 @@ impl State {
         if count > 0 {
             let from = logged(&changes, |it| &it.before);
             let to = logged(&changes, |it| &it.after);
-            decision.log_change(ChangeSubject::LabelTable { keys: table.keys.clone(), members: count }, from, to, fx);
+            decision.log_change(
+                ChangeSubject::LabelTable { keys: table.keys.clone(), members: count },
+                from,
+                to,
+                effects,
+            );
         }
-        changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, fx));
+        changes.into_iter().for_each(|change| self.store_labels(change.node, change.after, effects));
         Ok(Reply::Changed { count })
     }
 }

@@ -88,7 +88,7 @@ impl State {
         &mut self,
         sync: &ListSync,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let change = &sync.change;
         let tag = self.list_tag(&change.list);
@@ -102,9 +102,9 @@ impl State {
             return Err(Rejection::Changed { tag });
         }
 
-        self.change_rows(&change.list, &changes, decision, fx);
+        self.change_rows(&change.list, &changes, decision, effects);
         // Listed members have no connection, and one event for each dropped one would crowd out other events.
-        fx.events.retain(|event| !matches!(event, ClusterEvent::Disconnect(_)));
+        effects.events.retain(|event| !matches!(event, ClusterEvent::Disconnect(_)));
         Ok(Reply::Synced(sync.summary))
     }
 
@@ -114,10 +114,10 @@ impl State {
         &mut self,
         change: &ListChange,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let changes = self.possible_changes(change, LIST_CHANGE_ROWS)?;
-        self.change_rows(&change.list, &changes, decision, fx);
+        self.change_rows(&change.list, &changes, decision, effects);
         Ok(Reply::Changed { count: changes.len() as u64 })
     }
 
@@ -149,7 +149,7 @@ impl State {
         Ok(changes)
     }
 
-    fn change_rows(&mut self, list: &str, changes: &[RowChange<'_>], decision: Decision<'_>, fx: &mut Effects) {
+    fn change_rows(&mut self, list: &str, changes: &[RowChange<'_>], decision: Decision<'_>, effects: &mut Effects) {
         // Other labels, such as a score, may change with each sync, and would fill the change log.
         let keys = self.deciding_labels();
         let labels_of = |state: &Self, node| state.members.get(node).map(|member| member.labels_among(&keys));
@@ -157,13 +157,13 @@ impl State {
         for (_, node, row) in changes {
             let before = labels_of(self, node);
             match row {
-                Some(row) => self.put_row(list, *node, row, fx),
-                None => self.drop_row(*node, fx),
+                Some(row) => self.put_row(list, *node, row, effects),
+                None => self.drop_row(*node, effects),
             }
             if let Some((before, after)) = before.zip(labels_of(self, node))
                 && before != after
             {
-                decision.log_change(ChangeSubject::Labels(*node), before.to_string(), after.to_string(), fx);
+                decision.log_change(ChangeSubject::Labels(*node), before.to_string(), after.to_string(), effects);
             }
         }
 
@@ -172,12 +172,12 @@ impl State {
         let counts: Vec<_> =
             counts.iter().filter(|(count, _)| *count > 0).map(|(count, effect)| format!("{count} {effect}")).collect();
         if !changes.is_empty() {
-            decision.log_change(ChangeSubject::List(list.into()), String::new(), counts.join(", "), fx);
+            decision.log_change(ChangeSubject::List(list.into()), String::new(), counts.join(", "), effects);
         }
     }
 
     /// The member enters the queue with the next settlement.
-    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, fx: &mut Effects) {
+    fn put_row(&mut self, list: &str, node: NodeId, row: &ListRow, effects: &mut Effects) {
         let settled = self.meta.settled;
         if !self.members.contains_key(&node) {
             // A forgotten member does not get its owner back, because its id may now stand for another server.
@@ -199,17 +199,17 @@ impl State {
 
         member.profile.name = row.name();
         member.profile.change_service(settled, |_, data| data.approved = Some(row.endpoint.clone()));
-        fx.store_profile(node, member);
-        fx.store_hot(member.profile.number);
+        effects.store_profile(node, member);
+        effects.store_hot(member.profile.number);
     }
 
-    fn drop_row(&mut self, node: NodeId, fx: &mut Effects) {
-        self.dequeue(node, fx);
+    fn drop_row(&mut self, node: NodeId, effects: &mut Effects) {
+        self.dequeue(node, effects);
         let Some(member) = self.members.get_mut(&node) else { return };
         member.note_restriction_change(self.meta.level, self.meta.stamp_ms);
         member.profile.list_entry.iter_mut().for_each(|entry| entry.is_dropped = true);
         // A member that a restore has taken out of the queue would otherwise keep its place in the pool.
         member.hot.absence = Absence::NONE;
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
     }
 }

@@ -48,7 +48,7 @@ impl State {
         self.has(Feature::LoneBans) && is_banned && was_silent && is_due
     }
 
-    pub(crate) fn note_banned_hello(&mut self, node: NodeId, fx: &mut Effects) -> Reply {
+    pub(crate) fn note_banned_hello(&mut self, node: NodeId, effects: &mut Effects) -> Reply {
         // Another super may have reported the same attempt.
         let Some(member) = self.members.get(&node).filter(|_| self.should_log_banned_hello(&node)) else {
             return Reply::Done;
@@ -64,7 +64,7 @@ impl State {
             && let Some(outages) = &mut member.profile.outages
         {
             outages.banned_hello = Some(BannedHello { round, is_return });
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
         Reply::Done
     }

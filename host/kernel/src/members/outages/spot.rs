@@ -9,14 +9,14 @@ use crate::{Effects, NodeId, State};
 
 impl State {
     /// Call this once the member has the spot check.
-    pub(crate) fn note_spot_outage(&mut self, node: NodeId, spot: &SpotCheck, fx: &mut Effects) {
+    pub(crate) fn note_spot_outage(&mut self, node: NodeId, spot: &SpotCheck, effects: &mut Effects) {
         let Some(member) = self.members.get(&node) else { return };
         let Some(facts) = self.spot_facts(member) else { return };
 
         let mut outages = member.profile.outages.as_deref().cloned().unwrap_or_default();
         if facts.condition == Condition::Up && outages.lasting.is_some() {
             outages.recover(spot.time_ms);
-            outages.store_within_limit(&node, member, spot.time_ms, fx);
+            outages.store_within_limit(&node, member, spot.time_ms, effects);
         } else if facts.condition == Condition::Down && outages.lasting.is_none() {
             outages.lasting = Some(Outage {
                 round: self.meta.settled.next(),
@@ -32,7 +32,7 @@ impl State {
             return;
         }
 
-        self.store_outages(vec![(node, outages)], fx);
+        self.store_outages(vec![(node, outages)], effects);
     }
 
     /// Whether a spot check that may be later than a round's check saw the opposite.

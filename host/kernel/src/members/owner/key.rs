@@ -144,7 +144,7 @@ impl State {
     }
 
     /// Removes a duplicate once no settlement can name it any more. Its points go to the member that gets its key.
-    fn remove_duplicate(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+    fn remove_duplicate(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
         let settled = self.meta.settled;
         let is_gone = |hot: &Hot| hot.queue_state.is_out() && settled.since(hot.left_at) >= MIN_ROUNDS_ABSENT;
         let Some(duplicate) = self.members.get_mut(&new).filter(|duplicate| is_gone(&duplicate.hot)) else { return };
@@ -152,14 +152,14 @@ impl State {
         let points = core::mem::take(&mut duplicate.hot.earned);
         if let Some(member) = self.members.get_mut(&old) {
             member.hot.earned = member.hot.earned.plus(points);
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
 
         let from = Account::Earned(new);
         let to = Account::Earned(old);
         let line = self.ledger_line(LineKind::Transfer, from, to, points, self.meta.stamp_ms);
-        fx.add_line(LedgerLine { reason: "the node had joined twice after a restore".into(), ..line });
-        self.forget_member(new, fx);
+        effects.add_line(LedgerLine { reason: "the node had joined twice after a restore".into(), ..line });
+        self.forget_member(new, effects);
     }
 
     pub(super) fn check_key_replacement(
@@ -194,8 +194,8 @@ impl State {
         if pending < KEY_REPLACEMENTS_ROUND { Ok(()) } else { Err(Rejection::SlowDown) }
     }
 
-    pub(crate) fn set_owner(&mut self, node: NodeId, key: NodeId, fx: &mut Effects) {
-        self.end_ownership(node, fx);
+    pub(crate) fn set_owner(&mut self, node: NodeId, key: NodeId, effects: &mut Effects) {
+        self.end_ownership(node, effects);
         let Some(member) = self.members.get_mut(&node) else { return };
         if member.owner_key().is_none() {
             // The node's key can no longer claim, so its sequence is free again, however high a thief has raised it.
@@ -210,11 +210,11 @@ impl State {
         // The former owner chose it, or a thief of the node's key.
         owner.payout_address = None;
         owner.key.get_or_insert(OwnerKey { is_accepted: true, ..OwnerKey::new(key) }).key = key;
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
     }
 
     /// Replaces the keys whose owners have asked for it. Call this before the queue is rebuilt.
-    pub(crate) fn replace_keys(&mut self, fx: &mut Effects) {
+    pub(crate) fn replace_keys(&mut self, effects: &mut Effects) {
         for (old, new) in self.meta.key_replacements.take().unwrap_or_default() {
             // Since the request, an operator may have expelled either key, dropped the row, or given the new key a role.
             let is_dropped = self.members.get(&old).is_some_and(Member::is_dropped);
@@ -223,15 +223,15 @@ impl State {
             }
 
             if self.is_free_key(&new) {
-                self.replace_key(old, new, fx);
+                self.replace_key(old, new, effects);
             } else if self.is_duplicate(&old, &new) {
-                self.remove_duplicate(old, new, fx);
+                self.remove_duplicate(old, new, effects);
                 self.meta.key_replacements.get_or_insert_default().push((old, new));
             }
         }
     }
 
-    pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+    pub(crate) fn replace_key(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
         let Some(mut member) = self.members.remove(&old) else { return };
         let time_ms = self.meta.stamp_ms;
         let number = member.profile.number;
@@ -251,36 +251,40 @@ impl State {
             member.hot.absence = crate::members::Absence::NONE;
         }
 
-        fx.writes.push(RowWrite::Profile(old, None));
-        fx.store_profile(new, &member);
-        fx.store_hot(number);
+        effects.writes.push(RowWrite::Profile(old, None));
+        effects.store_profile(new, &member);
+        effects.store_hot(number);
         self.members.insert(new, member);
         self.numbers.insert(number, new);
 
-        self.inherit_usage(old, new, fx);
-        self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), fx);
+        self.inherit_usage(old, new, effects);
+        self.set_key_status(old, Some(KeyStatus::Replaced { time_ms, by: new }), effects);
         if self.key_status(&new).is_some() {
-            self.set_key_status(new, None, fx);
+            self.set_key_status(new, None, effects);
         }
         if takes_wallet {
-            self.move_wallet(old, new, fx);
+            self.move_wallet(old, new, effects);
         }
 
         let change = ChangeLogEntry::new(ChangeSubject::KeyReplaced(number.0), old.to_string(), new.to_string());
-        fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
-        fx.events.push(ClusterEvent::Disconnect(Vec::from([old])));
-        fx.events.push(ClusterEvent::Owner { node: new, now_ms: time_ms, change: OwnerChange::KeyReplaced { old } });
+        effects.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
+        effects.events.push(ClusterEvent::Disconnect(Vec::from([old])));
+        effects.events.push(ClusterEvent::Owner {
+            node: new,
+            now_ms: time_ms,
+            change: OwnerChange::KeyReplaced { old },
+        });
     }
 
-    fn move_wallet(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) {
+    fn move_wallet(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) {
         let now_ms = self.meta.stamp_ms;
         let Some(wallet) = self.wallets.get_mut(&old).filter(|wallet| wallet.balance > Points::ZERO) else { return };
         let points = wallet.balance;
         wallet.take(points, now_ms);
         self.wallets.entry(new).or_default().credit(points);
-        fx.writes.extend([old, new].map(|key| RowWrite::Wallet(key, self.wallets.get(&key).cloned())));
+        effects.writes.extend([old, new].map(|key| RowWrite::Wallet(key, self.wallets.get(&key).cloned())));
         let line = self.ledger_line(LineKind::Transfer, Account::Wallet(old), Account::Wallet(new), points, now_ms);
-        fx.add_line(LedgerLine { reason: "the node's key was replaced".into(), ..line });
+        effects.add_line(LedgerLine { reason: "the node's key was replaced".into(), ..line });
     }
 }
 

@@ -245,7 +245,7 @@ impl State {
         accepted: bool,
         reason: &str,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         check_reason(reason, self.meta.level)?;
         let is_numbered = self.has(Feature::NumberedObjections);
@@ -264,11 +264,15 @@ impl State {
         let answered = Box::new(Objection { answer: Some(answer), ..objection.clone() });
         let stored = member.profile.owner.iter_mut().flat_map(|owner| owner.objections_mut());
         stored.filter(|stored| stored.number() == number).for_each(|stored| stored.clone_from(&answered));
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
 
         let subject = ChangeSubject::Objection(node);
-        Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().name().into(), fx);
-        fx.events.push(ClusterEvent::Owner { node, now_ms: decision.now_ms, change: OwnerChange::Objection(answered) });
+        Decision { reason, ..decision }.log_change(subject, "open".into(), answered.status().name().into(), effects);
+        effects.events.push(ClusterEvent::Owner {
+            node,
+            now_ms: decision.now_ms,
+            change: OwnerChange::Objection(answered),
+        });
 
         let standing = member.hot.standing;
         let strikes = member.hot.strikes;
@@ -278,16 +282,16 @@ impl State {
         }
 
         if !is_numbered || standing.is_excluded() {
-            self.lift_nodes(&[node], decision, fx)?;
+            self.lift_nodes(&[node], decision, effects)?;
         } else if standing == Standing::Probation {
             // The strikes are from after the ban, so they stay.
-            self.override_standing(node, Standing::Good, strikes, RoundId(0), decision, fx);
+            self.override_standing(node, Standing::Good, strikes, RoundId(0), decision, effects);
         } else {
             // The decision is over. It no longer counts against the member, and cannot be contested again.
             member.hot.excluded_at = RoundId(0);
-            fx.store_hot(member.profile.number);
+            effects.store_hot(member.profile.number);
         }
-        self.forget_last_ban(node, fx);
+        self.forget_last_ban(node, effects);
         Ok(reply)
     }
 }

@@ -29,15 +29,15 @@ pub struct PastOwner {
 
 impl State {
     /// Records a member's owner key in history. Call it before the member loses that owner.
-    pub(crate) fn end_ownership(&self, node: NodeId, fx: &mut Effects) {
+    pub(crate) fn end_ownership(&self, node: NodeId, effects: &mut Effects) {
         if self.has(Feature::PastOwners)
             && let Some(member) = self.members.get(&node)
             && let Some(owner) = member.owner_key()
         {
             let number = member.profile.number;
             let name = member.profile.name.clone();
-            let row = PastOwner { owner, node, number, name, index: fx.index, now_ms: self.meta.stamp_ms };
-            fx.writes.push(RowWrite::PastOwner(Box::new(row)));
+            let row = PastOwner { owner, node, number, name, index: effects.index, now_ms: self.meta.stamp_ms };
+            effects.writes.push(RowWrite::PastOwner(Box::new(row)));
         }
     }
 }

@@ -52,7 +52,7 @@ impl State {
         &mut self,
         changes: &[SettingChange],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         let next = self.settings_with(changes)?;
         let before = self.latest_settings();
@@ -60,7 +60,7 @@ impl State {
         let new = next.entries();
         for ((key, from), (_, to)) in old.into_iter().zip(new).filter(|((_, from), (_, to))| from != to) {
             let change = ChangeLogEntry::new(ChangeSubject::Setting(key.into()), from, to);
-            decision.log(ChangeLogEntry { interval_ms: self.logged_interval_ms(), ..change }, fx);
+            decision.log(ChangeLogEntry { interval_ms: self.logged_interval_ms(), ..change }, effects);
         }
 
         let round = self.meta.settled.plus(NOTICE_ROUNDS);

@@ -75,7 +75,7 @@ fn fates_if_reverted(state: &State, unchanged: &State, next: &Settings, key: &st
 /// The state after the first round with these settings, if nothing is observed or decided until then.
 fn run(state: &State, settings: &Settings) -> State {
     let mut copy = state.clone();
-    let fx = &mut Effects::new(state.meta.applied, Mode::Simulated);
+    let effects = &mut Effects::new(state.meta.applied, Mode::Simulated);
     // A signed request delays a removal by at most a day, so the comparison looks past its expiry.
     copy.meta.stamp_ms = copy.meta.stamp_ms.saturating_add(2 * SIGNED_EXPIRY_MS);
     copy.meta.settings_next = Some((RoundId(0), settings.clone()));
@@ -86,9 +86,9 @@ fn run(state: &State, settings: &Settings) -> State {
         let mut before = usize::MAX;
         while copy.members.len() < before {
             before = copy.members.len();
-            copy.update_queue(copy.meta.settled, fx);
+            copy.update_queue(copy.meta.settled, effects);
         }
-        copy.activate_scheduled_settings(copy.meta.settled.next(), fx);
+        copy.activate_scheduled_settings(copy.meta.settled.next(), effects);
     }
     copy
 }

@@ -91,7 +91,7 @@ impl State {
         in_meta.max(dropped_through(self.attached_keys(), COMPENSATION_KEYS))
     }
 
-    pub(crate) fn add_paid_key(&mut self, paid: PaidKey, fx: &mut Effects) {
+    pub(crate) fn add_paid_key(&mut self, paid: PaidKey, effects: &mut Effects) {
         if !self.has(Feature::LongTermLimits) {
             let keys = &mut self.meta.compensated.0;
             keys.push(paid);
@@ -105,7 +105,7 @@ impl State {
         keys.insert(position, PaidKey { key: shorten(paid.key), ..paid });
         keys.drain(..keys.len().saturating_sub(COMPENSATION_KEYS));
 
-        self.attach_at(PAID_KEYS, Attachment::PaidKeys(keys), fx);
+        self.attach_at(PAID_KEYS, Attachment::PaidKeys(keys), effects);
     }
 
     fn attached_keys(&self) -> &[PaidKey] {

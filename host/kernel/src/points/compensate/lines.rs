@@ -72,7 +72,7 @@ impl State {
         self.paid_keys().map(|paid| paid.round).max()
     }
 
-    pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>, fx: &mut Effects) {
+    pub(crate) fn add_paid_lines(&mut self, lines: impl Iterator<Item = PaidLine>, effects: &mut Effects) {
         if !self.has(Feature::PaidLines) {
             return;
         }
@@ -82,7 +82,7 @@ impl State {
         all.sort();
         all.dedup();
         all.drain(..all.len().saturating_sub(limits::PAID_LINES));
-        self.attach_at(PAID_LINES, Attachment::PaidLines(all), fx);
+        self.attach_at(PAID_LINES, Attachment::PaidLines(all), effects);
     }
 }
 

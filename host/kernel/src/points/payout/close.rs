@@ -253,45 +253,45 @@ impl State {
         &mut self,
         request: &PayoutRequest,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         // A simulation has other amounts than the preview.
-        let simulated = (fx.mode == Mode::Simulated).then(|| PayoutRequest { digest: None, ..request.clone() });
+        let simulated = (effects.mode == Mode::Simulated).then(|| PayoutRequest { digest: None, ..request.clone() });
         let (payout, rows) = match self.plan_payout(simulated.as_ref().unwrap_or(request))? {
             PayoutPlan::Closed(payout) => {
                 return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned: None });
             }
-            PayoutPlan::New(payout, rows) => (Box::new(Payout { index: fx.index, ..payout }), rows),
+            PayoutPlan::New(payout, rows) => (Box::new(Payout { index: effects.index, ..payout }), rows),
         };
 
-        self.pay_rows((*payout).clone(), rows, fx);
+        self.pay_rows((*payout).clone(), rows, effects);
         let to = payout.net_share().describe();
-        decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, fx);
-        fx.events.push(ClusterEvent::Payout(payout.clone()));
+        decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), to, effects);
+        effects.events.push(ClusterEvent::Payout(payout.clone()));
         Ok(Reply::Payout { payout, is_new: true, returned: None })
     }
 
     /// Takes the points of each row that is not returned from its member, which must have them, and stores the payout.
-    pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, fx: &mut Effects) {
+    pub(crate) fn pay_rows(&mut self, payout: Payout, rows: Vec<PayoutRow>, effects: &mut Effects) {
         let level = self.meta.level;
         for (_, row) in rows.iter().enumerate().filter(|(position, _)| !payout.is_returned(*position)) {
             let node = self.latest_key(&row.node);
             let Some(member) = self.members.get_mut(&node) else { continue };
             if member.store_claimed(level) {
-                fx.store_profile(node, member);
+                effects.store_profile(node, member);
             }
 
             member.hot.earned = member.hot.earned.minus(row.points);
             member.hot.claimed = member.hot.claimed.plus(row.points);
-            fx.store_hot(member.profile.summary().number);
+            effects.store_hot(member.profile.summary().number);
 
             let from = Account::Earned(node);
             let line = self.ledger_line(LineKind::Payout, from, Account::Paid, row.points, self.meta.stamp_ms);
-            fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
+            effects.add_line(LedgerLine { reason: payout.name.clone(), ..line });
         }
 
         let rows = RowWrite::PayoutRows(payout.number, Arc::from(rows));
-        fx.writes.extend([RowWrite::Payout(Box::new(payout.clone())), rows]);
+        effects.writes.extend([RowWrite::Payout(Box::new(payout.clone())), rows]);
         self.payouts.insert(payout.number, payout);
     }
 }

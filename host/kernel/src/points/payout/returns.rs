@@ -130,7 +130,7 @@ impl State {
         rows: &[(u32, PayoutRow)],
         after: Option<u32>,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         // The payout's own size limits the rows, because `plan_return` accepts each position once.
         let is_whole = self.has(Feature::AtomicPlans);
@@ -149,22 +149,22 @@ impl State {
         for (position, row) in rows {
             if !payout.is_returned(*position as usize) {
                 payout.mark_returned(*position as usize, row.points, after);
-                self.return_row(&payout, row, fx);
+                self.return_row(&payout, row, effects);
             }
         }
 
-        self.meta.last_credit = Some(fx.index);
+        self.meta.last_credit = Some(effects.index);
         self.payouts.insert(payout.number, payout.clone());
-        fx.writes.push(RowWrite::Payout(Box::new(payout.clone())));
-        decision.log_change(ChangeSubject::PayoutReturn(payout.name.clone()), String::new(), share.describe(), fx);
+        effects.writes.push(RowWrite::Payout(Box::new(payout.clone())));
+        decision.log_change(ChangeSubject::PayoutReturn(payout.name.clone()), String::new(), share.describe(), effects);
         Ok(Reply::Payout { payout: Box::new(payout), is_new: true, returned })
     }
 
-    fn return_row(&mut self, payout: &Payout, row: &PayoutRow, fx: &mut Effects) {
+    fn return_row(&mut self, payout: &Payout, row: &PayoutRow, effects: &mut Effects) {
         let node = self.latest_key(&row.node);
         let level = self.meta.level;
         if !self.members.contains_key(&node) {
-            self.recreate_member(node, row, fx);
+            self.recreate_member(node, row, effects);
         }
 
         let Some(member) = self.members.get_mut(&node) else { return };
@@ -174,17 +174,17 @@ impl State {
             member.hot.claimed = member.hot.claimed.minus(row.points).max(Points::ZERO);
         }
         if member.store_claimed(level) {
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
-        fx.store_hot(member.profile.number);
+        effects.store_hot(member.profile.number);
 
         let to = Account::Earned(node);
         let line = self.ledger_line(LineKind::PayoutReturn, Account::Paid, to, row.points, self.meta.stamp_ms);
-        fx.add_line(LedgerLine { reason: payout.name.clone(), ..line });
+        effects.add_line(LedgerLine { reason: payout.name.clone(), ..line });
     }
 
     /// Makes a removed key a member that has just left, with the last known owner and address.
-    fn recreate_member(&mut self, node: NodeId, row: &PayoutRow, fx: &mut Effects) {
+    fn recreate_member(&mut self, node: NodeId, row: &PayoutRow, effects: &mut Effects) {
         self.add_absent_member(node, row.name.clone(), Ip::V4([0; 4]));
         let retired_ms = self.wallets.get(&node).and_then(|wallet| wallet.retired_ms);
         let Some(member) = self.members.get_mut(&node) else { return };
@@ -196,9 +196,9 @@ impl State {
         }));
 
         // Those at the removal are newer than those of the row.
-        self.restore_owner(node, fx);
+        self.restore_owner(node, effects);
         if let Some(member) = self.members.get(&node) {
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         }
     }
 }

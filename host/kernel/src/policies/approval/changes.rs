@@ -130,11 +130,11 @@ impl State {
         &mut self,
         operation: &Operation,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Option<u64>, Rejection> {
         let scope = match operation.properties().consent {
             // A simulation gets only the operations that the real cluster has accepted.
-            Consent::Approvers(scope) if fx.mode != Mode::Simulated && self.needs_approval(scope) => scope,
+            Consent::Approvers(scope) if effects.mode != Mode::Simulated && self.needs_approval(scope) => scope,
             Consent::Socket if decision.by != AuthMethod::Socket => {
                 return Err(Rejection::Approval(ApprovalError::NeedsSocket));
             }
@@ -144,7 +144,7 @@ impl State {
 
         let Some(words) = self.describe_change(operation)? else { return Ok(None) };
         let open = self.request_with(&words, decision.now_ms).cloned();
-        let request = open.unwrap_or_else(|| self.open_request(operation, words, decision, fx));
+        let request = open.unwrap_or_else(|| self.open_request(operation, words, decision, effects));
         self.check_request_signed(scope, &request).map(|()| Some(request.number))
     }
 
@@ -180,12 +180,12 @@ impl State {
         operation: &Operation,
         words: Words,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> ChangeRequest {
         let Words { binding, estimate, payout } = words;
         let lines = [binding, estimate].concat();
         let expires_ms = decision.now_ms.saturating_add(APPROVAL_MS);
-        let request = ChangeRequest { number: fx.index.0, lines, expires_ms, approvals: Vec::new() };
+        let request = ChangeRequest { number: effects.index.0, lines, expires_ms, approvals: Vec::new() };
 
         let all = self.meta.change_requests.iter().flatten();
         let (expired, open): (Vec<_>, Vec<_>) = all.partition(|other| decision.now_ms >= other.expires_ms);
@@ -193,19 +193,19 @@ impl State {
         let strength = |other: &&ChangeRequest| (self.void_cause(other).is_none(), other.approvals.len(), other.number);
         let weakest = if open.len() >= CHANGE_REQUESTS { open.iter().copied().min_by_key(strength) } else { None };
         let dropped: Vec<u64> = expired.into_iter().chain(weakest).map(|other| other.number).collect();
-        dropped.into_iter().for_each(|number| self.close_request(number, fx));
+        dropped.into_iter().for_each(|number| self.close_request(number, effects));
 
         self.meta.change_requests.get_or_insert_default().push(request.clone());
         if self.has(Feature::RequestAttachments) {
             let close = payout.map(|(payout, rows)| Attachment::Close(Box::new(payout), rows));
-            self.attach(close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))), fx);
+            self.attach(close.unwrap_or_else(|| Attachment::Change(Box::new(operation.clone()))), effects);
         }
-        decision.log_change(ChangeSubject::RequestOpened(request.number), String::new(), request.summary(), fx);
+        decision.log_change(ChangeSubject::RequestOpened(request.number), String::new(), request.summary(), effects);
         request
     }
 
-    pub(crate) fn close_request(&mut self, number: u64, fx: &mut Effects) {
-        self.drop_attachment(LogIndex(number), fx);
+    pub(crate) fn close_request(&mut self, number: u64, effects: &mut Effects) {
+        self.drop_attachment(LogIndex(number), effects);
         self.meta.change_requests.take_if(|all| {
             all.retain(|request| request.number != number);
             all.is_empty()
@@ -218,7 +218,7 @@ impl State {
         open.find(|request| request.is_subject_of(approval)).ok_or(Rejection::Approval(ApprovalError::UnknownRequest))
     }
 
-    pub(super) fn approve_change(&mut self, approval: &Approval, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(super) fn approve_change(&mut self, approval: &Approval, effects: &mut Effects) -> Result<Reply, Rejection> {
         let request = self.meta.change_requests.iter_mut().flatten().find(|request| request.is_subject_of(approval));
         let (Some(approvers), Some(request)) = (&self.meta.approvers, request) else {
             return Err(Rejection::Approval(ApprovalError::UnknownRequest));
@@ -228,7 +228,7 @@ impl State {
 
         let line =
             ChangeLogEntry::new(ChangeSubject::RequestApproved(request.number), String::new(), request.summary());
-        fx.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason: format!("by {names}"), ..line });
+        effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, reason: format!("by {names}"), ..line });
         Ok(Reply::Done)
     }
 }

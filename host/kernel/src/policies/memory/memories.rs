@@ -133,7 +133,7 @@ impl SlotState {
     }
 
     /// Clears a member's whole row in one memory, including the fields that wait for another version.
-    pub(crate) fn clear_row(&mut self, slot: Slot, place: MemoryPlace, number: MemberNumber, fx: &mut Effects) {
+    pub(crate) fn clear_row(&mut self, slot: Slot, place: MemoryPlace, number: MemberNumber, effects: &mut Effects) {
         let memory = if place == MemoryPlace::PRESENT { Some(&mut self.memory) } else { self.saved.get_mut(&place) };
         let Some(memory) = memory else { return };
         if !memory.clear(number) {
@@ -143,7 +143,7 @@ impl SlotState {
         let block = number.0 / BLOCK_MEMBERS;
         memory.drop_if_zero(block);
         self.drop_empty_memories();
-        fx.cleared_blocks.insert((slot, place, block));
+        effects.cleared_blocks.insert((slot, place, block));
     }
 
     /// A state that is loaded from rows has only the saved memories with blocks.
@@ -197,10 +197,10 @@ impl State {
     }
 
     /// Clears a member's row in all memories of a slot.
-    pub(crate) fn clear_memories(&mut self, slot: Slot, number: MemberNumber, fx: &mut Effects) {
+    pub(crate) fn clear_memories(&mut self, slot: Slot, number: MemberNumber, effects: &mut Effects) {
         let state = self.slot_mut(slot);
         for place in state.places() {
-            state.clear_row(slot, place, number, fx);
+            state.clear_row(slot, place, number, effects);
         }
     }
 }

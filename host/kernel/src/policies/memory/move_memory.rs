@@ -22,9 +22,9 @@ struct Stored {
 
 impl State {
     /// Gives the next policy its memory, and saves the present one.
-    pub(in crate::policies) fn move_memory(&mut self, slot: Slot, handover: &Handover, fx: &mut Effects) {
+    pub(in crate::policies) fn move_memory(&mut self, slot: Slot, handover: &Handover, effects: &mut Effects) {
         let mut all = self.take_memories(slot, handover);
-        self.start_present_memory(slot, handover, &all, fx);
+        self.start_present_memory(slot, handover, &all, effects);
 
         let is_deleted = |source: Source| handover.deleted.iter().any(|at| source == Source::Saved(*at));
         all.retain(|stored| handover.stays_saved(stored.source) && !is_deleted(stored.source));
@@ -69,13 +69,13 @@ impl State {
         all
     }
 
-    fn start_present_memory(&mut self, slot: Slot, handover: &Handover, all: &[Stored], fx: &mut Effects) {
+    fn start_present_memory(&mut self, slot: Slot, handover: &Handover, all: &[Stored], effects: &mut Effects) {
         let find = |source: Source| all.iter().find(|stored| stored.source == source);
         let taken = handover.taken.as_ref().and_then(|(source, fit)| Some((find(*source)?, fit)));
         let Some((stored, fit)) = taken else {
             let layout = handover.incoming.clone().map(Layout::from);
             let bytes = layout.as_ref().map_or(0, Layout::bytes);
-            self.load_memory(slot, &Memory::default(), 0, bytes as usize, fx);
+            self.load_memory(slot, &Memory::default(), 0, bytes as usize, effects);
             let earlier_update = Some(LastUpdate::default());
             self.slot_mut(slot).row.present = layout.map(|layout| PresentRow { layout, earlier_update });
             return;
@@ -84,7 +84,7 @@ impl State {
         let waiting = handover.waiting_fields.and_then(|at| find(Source::Saved(at)));
         let layout = waiting.map_or(&fit.layout, |waiting| &waiting.row.layout).clone();
         let stored_bytes = stored.row.layout.bytes() as usize;
-        self.load_memory(slot, &stored.bytes, stored_bytes, fit.kept_bytes as usize, fx);
+        self.load_memory(slot, &stored.bytes, stored_bytes, fit.kept_bytes as usize, effects);
 
         let state = self.slot_mut(slot);
         state.memory = state.memory.followed_by(waiting.map(|waiting| &waiting.bytes), layout.bytes() as usize);
@@ -117,7 +117,7 @@ impl State {
         source: &Memory,
         source_bytes: usize,
         bytes: usize,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let mut memory = Memory::new(bytes);
         let mut row = Vec::new();
@@ -133,7 +133,7 @@ impl State {
             };
             if slot == Slot::Ban && member.hot.strikes != strikes {
                 member.hot.strikes = strikes;
-                fx.store_hot(number);
+                effects.store_hot(number);
             }
 
             row.truncate(source_bytes);
@@ -146,7 +146,7 @@ impl State {
 
 impl SlotState {
     /// Stores the blocks in which its memories differ from those of `before`.
-    pub(in crate::policies) fn write_changed_blocks(&self, slot: Slot, before: &Self, fx: &mut Effects) {
+    pub(in crate::policies) fn write_changed_blocks(&self, slot: Slot, before: &Self, effects: &mut Effects) {
         let none = Memory::default();
         for place in before.places().into_iter().chain(self.places()).collect::<BTreeSet<_>>() {
             let old = &before.memory_at(place).unwrap_or(&none).blocks;
@@ -155,7 +155,7 @@ impl SlotState {
             let removed = old.keys().filter(|block| !new.contains_key(block)).map(|block| (*block, None));
             let changed = new.iter().filter(|(block, bytes)| old.get(block) != Some(bytes));
             let changed = changed.map(|(block, bytes)| (*block, Some(bytes.clone())));
-            fx.writes.extend(removed.chain(changed).map(|(block, bytes)| RowWrite::Memory {
+            effects.writes.extend(removed.chain(changed).map(|(block, bytes)| RowWrite::Memory {
                 slot,
                 place,
                 block,

@@ -119,7 +119,7 @@ impl<'a> Settlement<'a> {
     }
 
     /// Applies a decision to a member. A change of its standing is a *move*, which history records.
-    pub(super) fn apply_decision(&mut self, at: usize, decision: &StandingDecision<'_>, fx: &mut Effects) {
+    pub(super) fn apply_decision(&mut self, at: usize, decision: &StandingDecision<'_>, effects: &mut Effects) {
         let Some((node, member)) = self.rows.get_mut(at) else { return };
         let round = self.settle.round;
         let from = member.hot.standing;
@@ -142,12 +142,12 @@ impl<'a> Settlement<'a> {
             if from != to && involves_exclusion {
                 member.note_restriction_change(self.meta.level, self.record.now_ms);
             }
-            fx.store_profile(**node, member);
+            effects.store_profile(**node, member);
         }
 
         if is_move {
             self.record.moves += 1;
-            fx.add_move(Move {
+            effects.add_move(Move {
                 index: LogIndex(0),
                 node: **node,
                 round,

@@ -33,12 +33,12 @@ impl State {
 
 impl Settlement<'_> {
     /// Applies the ban policy's decisions about members that [can recover](can_recover), except for penalties.
-    pub(super) fn apply_recoveries(&mut self, fx: &mut Effects) {
+    pub(super) fn apply_recoveries(&mut self, effects: &mut Effects) {
         if !self.meta.level.has(Feature::RecoveryInSuspectRounds) {
             return;
         }
         if self.meta.level.has(Feature::AnswerClearsStrikes) {
-            self.drop_answered_strikes(fx);
+            self.drop_answered_strikes(effects);
         }
         let Some(answer) = self.checked_judgement() else { return };
 
@@ -58,7 +58,7 @@ impl Settlement<'_> {
 
             // A recovery excludes nobody, so it needs no ruling of the guardrails.
             if let Some(decision) = self.decide_standing(at, request, &answer, Ruling::Allowed) {
-                self.apply_decision(at, &decision, fx);
+                self.apply_decision(at, &decision, effects);
                 judged.insert(number);
             } else if let Some((_, member)) = self.rows.get(at) {
                 self.record.note_unjudged(member);
@@ -68,7 +68,7 @@ impl Settlement<'_> {
         // For all other members, the policy must not remember that this round took place.
         let Self { rows, ban, .. } = self;
         let was_judged = |member: &Member| judged.contains(&member.profile.summary().number);
-        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, was_judged, fx);
+        apply_memory_change(Slot::Ban, &mut ban.memory, &answer, rows, was_judged, effects);
     }
 }
 

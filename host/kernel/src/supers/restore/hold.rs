@@ -166,7 +166,7 @@ impl State {
     pub(crate) fn note_validator_ahead(
         &mut self,
         ahead: &ValidatorAhead,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.require(ahead.feature())?;
         let ValidatorAhead { validator, checked, is_replaced, now_ms, .. } = *ahead;
@@ -194,12 +194,12 @@ impl State {
         all.push(MissingRounds { validator, checked, settled, time_ms, is_confirmed: false, sealed_batch });
         self.meta.missing_rounds = Some(all);
         if let Some(certificate) = &ahead.certificate {
-            self.lift_tenure(certificate, fx);
+            self.lift_tenure(certificate, effects);
         }
 
         let change =
             ChangeLogEntry::new(ChangeSubject::MissingRounds(validator), settled.to_string(), checked.to_string());
-        fx.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
+        effects.add_change(ChangeLogEntry { now_ms: time_ms, ..change });
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -225,7 +225,11 @@ impl State {
         if self.has(Feature::LostHistory) && self.has_lost_history() { Err(Rejection::LostHistory) } else { Ok(()) }
     }
 
-    pub(crate) fn confirm_restore(&mut self, decision: Decision<'_>, fx: &mut Effects) -> Result<Reply, Rejection> {
+    pub(crate) fn confirm_restore(
+        &mut self,
+        decision: Decision<'_>,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         self.check_confirmable()?;
         if !self.awaited_supers().is_empty() {
             let names = self.awaited_supers().iter().map(Super::display_name).collect();
@@ -241,7 +245,7 @@ impl State {
         }
         self.meta.missing_rounds.iter_mut().flatten().for_each(|missing| missing.is_confirmed = true);
 
-        decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), fx);
+        decision.log_change(ChangeSubject::RestoreConfirmed, "unconfirmed".into(), "confirmed".into(), effects);
         Ok(Reply::Changed { count: 1 })
     }
 
@@ -249,16 +253,16 @@ impl State {
     pub(crate) fn give_up_supers_and_confirm(
         &mut self,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         self.check_confirmable()?;
         let awaited: Vec<Super> =
             self.meta.restored.as_mut().and_then(|restored| restored.awaited.take()).unwrap_or_default();
         for holder in awaited {
             let subject = ChangeSubject::SuperGivenUp(holder.display_name());
-            decision.log_change(subject, holder.node.to_string(), String::new(), fx);
+            decision.log_change(subject, holder.node.to_string(), String::new(), effects);
         }
-        self.confirm_restore(decision, fx)
+        self.confirm_restore(decision, effects)
     }
 }
 

@@ -179,22 +179,22 @@ impl State {
     /// Arranges the reward memories of this copy of the files for the policy of `now`. Returns the memory that it gets.
     fn return_to_policy_of(&mut self, now: &Self) -> IncomingMemory {
         // Nothing of the copy is stored.
-        let fx = &mut Effects::default();
+        let effects = &mut Effects::default();
         let level_before = core::mem::replace(&mut self.meta.level, now.meta.level);
-        self.upgrade_memory(level_before, fx);
+        self.upgrade_memory(level_before, effects);
 
         let policy = now.slot(Slot::Reward).row.active;
         if self.slot(Slot::Reward).row.active == policy {
             return IncomingMemory::TakenOver;
         }
 
-        let source = self.hand_over_memory(Slot::Reward, now.schema_of(policy), Switch::Rollback, fx);
+        let source = self.hand_over_memory(Slot::Reward, now.schema_of(policy), Switch::Rollback, effects);
         self.slot_mut(Slot::Reward).row.active = policy;
         source
     }
 
     /// Replaces the reward slot's memories with empty ones. Returns false if the active policy cannot use the present one.
-    pub(super) fn recover_memory_layouts(&mut self, layouts: &MemoryLayouts, fx: &mut Effects) -> bool {
+    pub(super) fn recover_memory_layouts(&mut self, layouts: &MemoryLayouts, effects: &mut Effects) -> bool {
         let slot = Slot::Reward;
         let schema = self.schema_of(self.slot(slot).row.active);
         let fits = match &layouts.present {
@@ -208,19 +208,19 @@ impl State {
         let state = self.slot_mut(slot);
         let present = (MemoryPlace::PRESENT, core::mem::take(&mut state.memory));
         for (place, memory) in [present].into_iter().chain(core::mem::take(&mut state.saved)) {
-            fx.cleared_blocks.extend(memory.blocks.keys().map(|block| (slot, place, *block)));
+            effects.cleared_blocks.extend(memory.blocks.keys().map(|block| (slot, place, *block)));
         }
 
         state.memory.row_bytes = layouts.present.as_ref().map_or(0, |present| present.layout.bytes() as usize);
         state.row.only_saved = None;
         state.row.present.clone_from(&layouts.present);
         state.row.saved = if layouts.saved.is_empty() { None } else { Some(layouts.saved.clone()) };
-        fx.writes.push(RowWrite::Slot(slot, state.row.clone().into()));
+        effects.writes.push(RowWrite::Slot(slot, state.row.clone().into()));
         true
     }
 
     /// Returns false unless the block fits the layout of its place.
-    pub(super) fn recover_memory_block(&mut self, step: &MemoryBlock, fx: &mut Effects) -> bool {
+    pub(super) fn recover_memory_block(&mut self, step: &MemoryBlock, effects: &mut Effects) -> bool {
         let slot = Slot::Reward;
         let MemoryBlock { place, block, bytes } = step.clone();
         let layout = if place == MemoryPlace::PRESENT {
@@ -244,7 +244,7 @@ impl State {
             _ => state.saved.entry(place).or_insert_with(|| Memory::new(row_bytes)),
         };
         memory.blocks.insert(block, bytes.clone());
-        fx.writes.push(RowWrite::Memory { slot, place, block, bytes: Some(bytes) });
+        effects.writes.push(RowWrite::Memory { slot, place, block, bytes: Some(bytes) });
         true
     }
 }

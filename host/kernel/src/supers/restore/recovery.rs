@@ -159,23 +159,23 @@ impl State {
         &mut self,
         step: &Recovery,
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         if self.meta.leader.is_some() || self.unconfirmed_restore().is_none() {
             return Err(Rejection::AlreadyFounded);
         }
 
-        let is_applied = self.apply_step(step, decision, fx);
+        let is_applied = self.apply_step(step, decision, effects);
         // From feature level 7 on, the last steps list all that is not applied.
         let mut differences = step.differences(self.meta.stamp_ms);
         if !differences.is_empty() && (is_applied || !self.has(Feature::WholeRestoreReport)) {
             differences.iter_mut().for_each(|difference| difference.is_applied = is_applied);
-            self.report_differences(differences, fx);
+            self.report_differences(differences, effects);
         }
         Ok(Reply::Done)
     }
 
-    fn apply_step(&mut self, step: &Recovery, decision: Decision<'_>, fx: &mut Effects) -> bool {
+    fn apply_step(&mut self, step: &Recovery, decision: Decision<'_>, effects: &mut Effects) -> bool {
         match step {
             Recovery::Begin(until_ms, findings) => {
                 if let Some(report) = self.restore_report() {
@@ -183,88 +183,89 @@ impl State {
                     report.findings.extend_from_slice(findings);
                 }
             }
-            Recovery::Lost(differences) => self.report_differences(differences.clone(), fx),
-            Recovery::Owner(node, owner, address) => self.recover_owner(*node, owner.clone(), address.clone(), fx),
-            Recovery::Key(old, KeyStatus::Replaced { by, .. }) => return self.recover_key(*old, *by, fx),
+            Recovery::Lost(differences) => self.report_differences(differences.clone(), effects),
+            Recovery::Owner(node, owner, address) => self.recover_owner(*node, owner.clone(), address.clone(), effects),
+            Recovery::Key(old, KeyStatus::Replaced { by, .. }) => return self.recover_key(*old, *by, effects),
             Recovery::Key(node, status) => {
                 // The restore has taken all members out of the queue.
-                self.set_key_status(*node, Some(status.clone()), fx);
-                decision.log_change(ChangeSubject::Expulsion(*node), String::new(), "expelled".into(), fx);
+                self.set_key_status(*node, Some(status.clone()), effects);
+                decision.log_change(ChangeSubject::Expulsion(*node), String::new(), "expelled".into(), effects);
             }
             Recovery::NextKey(old, new) => self.meta.key_replacements.get_or_insert_default().push((*old, *new)),
             Recovery::Approvers(list) => {
                 let from = self.meta.approvers.replace(list.clone()).unwrap_or_default().describe();
-                decision.log_change(ChangeSubject::Approvers, from, list.describe(), fx);
+                decision.log_change(ChangeSubject::Approvers, from, list.describe(), effects);
             }
             Recovery::Setting(change) => {
-                return self.change_settings(core::slice::from_ref(change), decision, fx).is_ok();
+                return self.change_settings(core::slice::from_ref(change), decision, effects).is_ok();
             }
-            Recovery::Payout(payout, rows) => return self.recover_payout(payout, rows, decision, fx),
+            Recovery::Payout(payout, rows) => return self.recover_payout(payout, rows, decision, effects),
             Recovery::Return(name, rows, after) => {
                 // At feature level 6, a payout that could not be applied may have the name of another one.
                 let is_lost = |it: &Finding| (it.subject, it.is_applied) == (Subject::Payouts, false);
                 let fits = self.unconfirmed_restore().is_some_and(|report| !report.findings.iter().any(is_lost));
-                return fits && self.return_payout(name, rows, *after, decision, fx).is_ok();
+                return fits && self.return_payout(name, rows, *after, decision, effects).is_ok();
             }
-            Recovery::Member(join, former_keys) => return self.recover_member(join, former_keys, fx),
-            Recovery::Removal(node) => self.forget_member(*node, fx),
-            Recovery::Claim(claim) => return self.recover_claim(claim, fx),
-            Recovery::Credit(node, points) => return self.issue_again(*node, *points, "not yet paid", fx),
-            Recovery::CompensationKey(paid) => self.add_paid_key(*paid, fx),
-            Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), fx),
-            Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), fx),
-            Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), fx),
-            Recovery::Records(facts) => return self.add_record_facts(facts, fx).is_ok(),
-            Recovery::Validators(set) => return self.start_validators(set, decision, fx).is_ok(),
+            Recovery::Member(join, former_keys) => return self.recover_member(join, former_keys, effects),
+            Recovery::Removal(node) => self.forget_member(*node, effects),
+            Recovery::Claim(claim) => return self.recover_claim(claim, effects),
+            Recovery::Credit(node, points) => return self.issue_again(*node, *points, "not yet paid", effects),
+            Recovery::CompensationKey(paid) => self.add_paid_key(*paid, effects),
+            Recovery::Branch(branch) => self.attach(Attachment::Branch(branch.clone()), effects),
+            Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), effects),
+            Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), effects),
+            Recovery::Records(facts) => return self.add_record_facts(facts, effects).is_ok(),
+            Recovery::Validators(set) => return self.start_validators(set, decision, effects).is_ok(),
             Recovery::Super(holder) => {
                 self.await_super(holder);
-                return self.permit_return(holder.node, decision, fx).is_ok();
+                return self.permit_return(holder.node, decision, effects).is_ok();
             }
-            Recovery::PaidLines(lines) => self.add_paid_lines(lines.iter().copied(), fx),
+            Recovery::PaidLines(lines) => self.add_paid_lines(lines.iter().copied(), effects),
             Recovery::UnknownLines(through) => self.meta.unknown_lines_through = Some(*through),
-            Recovery::MemoryLayouts(layouts) => return self.recover_memory_layouts(layouts, fx),
-            Recovery::MemoryBlock(block) => return self.recover_memory_block(block, fx),
-            Recovery::Deduction(node, points) => return self.deduct(*node, *points, fx),
-            Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, fx),
+            Recovery::MemoryLayouts(layouts) => return self.recover_memory_layouts(layouts, effects),
+            Recovery::MemoryBlock(block) => return self.recover_memory_block(block, effects),
+            Recovery::Deduction(node, points) => return self.deduct(*node, *points, effects),
+            Recovery::Wallet(key, balance) => self.recover_wallet(*key, *balance, effects),
             Recovery::Maintenance(node, windows) => {
-                return self.change_owner_data(*node, |data| data.windows.clone_from(windows), fx);
+                return self.change_owner_data(*node, |data| data.windows.clone_from(windows), effects);
             }
             Recovery::OperatorMaintenance(node, windows) => {
-                return self.has(Feature::OperatorMaintenance) && self.set_operator_windows(*node, windows.clone(), fx);
+                return self.has(Feature::OperatorMaintenance)
+                    && self.set_operator_windows(*node, windows.clone(), effects);
             }
             Recovery::Retirement(node, retirement) => {
-                return self.change_owner_data(*node, |data| data.retirement = Some(retirement.clone()), fx);
+                return self.change_owner_data(*node, |data| data.retirement = Some(retirement.clone()), effects);
             }
-            Recovery::Class(node, class) => return self.set_class(*node, *class, decision, fx).is_ok(),
+            Recovery::Class(node, class) => return self.set_class(*node, *class, decision, effects).is_ok(),
             Recovery::Endpoint(node, endpoint) => {
-                return self.approve_endpoint(node, endpoint.as_ref(), decision, fx).is_ok();
+                return self.approve_endpoint(node, endpoint.as_ref(), decision, effects).is_ok();
             }
             Recovery::Ban(node, rounds, reason) => {
                 let rounds = self.meta.settings.ban_rounds(*rounds);
-                return self.ban_nodes(&[*node], rounds, Decision { reason, ..decision }, fx).is_ok();
+                return self.ban_nodes(&[*node], rounds, Decision { reason, ..decision }, effects).is_ok();
             }
             Recovery::List(change) => {
                 let count = (change.dropped.len() + change.rows.len()) as u64;
-                return self.change_list(change, decision, fx) == Ok(Reply::Changed { count });
+                return self.change_list(change, decision, effects) == Ok(Reply::Changed { count });
             }
             Recovery::Labels(node, labels) => {
                 let Some(member) = self.members.get_mut(node) else { return false };
                 member.profile.labels.clone_from(labels);
-                fx.store_profile(*node, member);
+                effects.store_profile(*node, member);
             }
-            Recovery::Lift(node) => return self.lift_nodes(&[*node], decision, fx).is_ok(),
+            Recovery::Lift(node) => return self.lift_nodes(&[*node], decision, effects).is_ok(),
         }
         true
     }
 
-    fn change_owner_data(&mut self, node: NodeId, change: impl FnOnce(&mut OwnerData), fx: &mut Effects) -> bool {
+    fn change_owner_data(&mut self, node: NodeId, change: impl FnOnce(&mut OwnerData), effects: &mut Effects) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         change(member.profile.owner.get_or_insert_default());
-        fx.store_profile(node, member);
+        effects.store_profile(node, member);
         true
     }
 
-    fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], fx: &mut Effects) -> bool {
+    fn recover_member(&mut self, join: &Join, former_keys: &[(NodeId, u64)], effects: &mut Effects) -> bool {
         let node = join.node;
         let settled = self.meta.settled;
         // The later state may have had a larger table, and the points of its members need their rows.
@@ -276,9 +277,9 @@ impl State {
 
         let group = self.update_network_group(join);
         self.add_member(join, group, join.now_ms);
-        self.restore_owner(node, fx);
+        self.restore_owner(node, effects);
         if matches!(self.key_status(&node), Some(KeyStatus::Admitted(_))) {
-            self.set_key_status(node, None, fx);
+            self.set_key_status(node, None, effects);
         }
 
         let Some(member) = self.members.get_mut(&node) else { return false };
@@ -289,22 +290,22 @@ impl State {
             member.profile.owner.get_or_insert_default().former_keys = Some(former_keys.into());
         }
 
-        fx.store_hot(member.profile.number);
-        fx.store_profile(node, member);
+        effects.store_hot(member.profile.number);
+        effects.store_profile(node, member);
         true
     }
 
     /// Issues the points that a member lacks for a payout or a claim. It earned them after the backup.
-    fn issue_lacking(&mut self, node: NodeId, needed: Points, purpose: &str, fx: &mut Effects) {
+    fn issue_lacking(&mut self, node: NodeId, needed: Points, purpose: &str, effects: &mut Effects) {
         if let Some(member) = self.members.get(&node) {
-            self.issue_again(node, needed.minus(member.hot.earned), purpose, fx);
+            self.issue_again(node, needed.minus(member.hot.earned), purpose, effects);
         }
     }
 
-    fn issue_again(&mut self, node: NodeId, points: Points, purpose: &str, fx: &mut Effects) -> bool {
+    fn issue_again(&mut self, node: NodeId, points: Points, purpose: &str, effects: &mut Effects) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         let issued = self.meta.issue(&mut member.hot, points);
-        fx.store_hot(member.profile.number);
+        effects.store_hot(member.profile.number);
 
         let line = self.ledger_line(
             LineKind::Compensation,
@@ -313,14 +314,14 @@ impl State {
             issued,
             self.meta.stamp_ms,
         );
-        fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
+        effects.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
         true
     }
 
-    fn recover_claim(&mut self, claim: &ClaimAgain, fx: &mut Effects) -> bool {
+    fn recover_claim(&mut self, claim: &ClaimAgain, effects: &mut Effects) -> bool {
         let node = claim.node;
         let settled = self.meta.settled;
-        self.issue_lacking(node, claim.points, "claimed", fx);
+        self.issue_lacking(node, claim.points, "claimed", effects);
 
         let Some(member) = self.members.get_mut(&node) else { return false };
         let points = claim.points.min(member.hot.earned);
@@ -331,40 +332,40 @@ impl State {
             member.profile.claim.get_or_insert_with(first).total = last.total;
         }
 
-        fx.store_hot(member.profile.number);
-        fx.store_profile(node, member);
-        self.change_wallet(claim.to, |wallet| wallet.credit(points), fx);
-        self.add_recovery_line(LineKind::Claim, Account::Earned(node), Account::Wallet(claim.to), points, fx);
+        effects.store_hot(member.profile.number);
+        effects.store_profile(node, member);
+        self.change_wallet(claim.to, |wallet| wallet.credit(points), effects);
+        self.add_recovery_line(LineKind::Claim, Account::Earned(node), Account::Wallet(claim.to), points, effects);
         true
     }
 
-    fn deduct(&mut self, node: NodeId, points: Points, fx: &mut Effects) -> bool {
+    fn deduct(&mut self, node: NodeId, points: Points, effects: &mut Effects) -> bool {
         let Some(member) = self.members.get_mut(&node) else { return false };
         let taken = self.meta.take(&mut member.hot, points);
-        fx.store_hot(member.profile.number);
-        self.add_recovery_line(LineKind::Penalty, Account::Earned(node), Account::Treasury, taken, fx);
+        effects.store_hot(member.profile.number);
+        self.add_recovery_line(LineKind::Penalty, Account::Earned(node), Account::Treasury, taken, effects);
         true
     }
 
-    fn recover_wallet(&mut self, key: NodeId, balance: Points, fx: &mut Effects) {
+    fn recover_wallet(&mut self, key: NodeId, balance: Points, effects: &mut Effects) {
         let before = self.wallet_balance(&key);
         let now_ms = self.meta.stamp_ms;
         if balance > before {
             let points = self.meta.issue(&mut Hot::default(), balance.minus(before));
-            self.change_wallet(key, |wallet| wallet.credit(points), fx);
-            self.add_recovery_line(LineKind::Transfer, Account::Treasury, Account::Wallet(key), points, fx);
+            self.change_wallet(key, |wallet| wallet.credit(points), effects);
+            self.add_recovery_line(LineKind::Transfer, Account::Treasury, Account::Wallet(key), points, effects);
         } else if let Some(wallet) = self.wallets.get_mut(&key) {
             let points = before.minus(balance.max(Points::ZERO));
             wallet.take(points, now_ms);
-            fx.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
+            effects.writes.push(RowWrite::Wallet(key, Some(wallet.clone())));
             self.meta.treasury = self.meta.treasury.plus(points);
-            self.add_recovery_line(LineKind::Transfer, Account::Wallet(key), Account::Treasury, points, fx);
+            self.add_recovery_line(LineKind::Transfer, Account::Wallet(key), Account::Treasury, points, effects);
         }
     }
 
-    fn add_recovery_line(&self, kind: LineKind, from: Account, to: Account, points: Points, fx: &mut Effects) {
+    fn add_recovery_line(&self, kind: LineKind, from: Account, to: Account, points: Points, effects: &mut Effects) {
         let line = self.ledger_line(kind, from, to, points, self.meta.stamp_ms);
-        fx.add_line(LedgerLine { reason: "it followed the restored backup".into(), ..line });
+        effects.add_line(LedgerLine { reason: "it followed the restored backup".into(), ..line });
     }
 
     fn recover_owner(
@@ -372,33 +373,33 @@ impl State {
         node: NodeId,
         owner: Option<OwnerKey>,
         address: Option<PayoutAddress>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) {
         let now_ms = self.meta.stamp_ms;
         if let Some(key) = owner.as_ref().map(|owner| owner.key) {
-            self.set_owner(node, key, fx);
-            fx.events.push(ClusterEvent::Owner { node, now_ms, change: OwnerChange::OwnerSet(key) });
+            self.set_owner(node, key, effects);
+            effects.events.push(ClusterEvent::Owner { node, now_ms, change: OwnerChange::OwnerSet(key) });
         }
 
         if let Some(member) = self.members.get_mut(&node) {
             let data = member.profile.owner.get_or_insert_default();
             (data.key, data.payout_address) = (owner, address);
-            fx.store_profile(node, member);
+            effects.store_profile(node, member);
         } else {
             let former = FormerMember { removed_ms: now_ms, owner, payout_address: address };
-            self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), fx);
+            self.change_wallet(node, |wallet| wallet.former = Some(Box::new(former)), effects);
         }
     }
 
-    fn recover_key(&mut self, old: NodeId, new: NodeId, fx: &mut Effects) -> bool {
+    fn recover_key(&mut self, old: NodeId, new: NodeId, effects: &mut Effects) -> bool {
         if !self.is_free_key(&new) {
             return false;
         }
 
         if self.members.contains_key(&old) {
-            self.replace_key(old, new, fx);
+            self.replace_key(old, new, effects);
         } else {
-            self.set_key_status(old, Some(KeyStatus::Replaced { time_ms: self.meta.stamp_ms, by: new }), fx);
+            self.set_key_status(old, Some(KeyStatus::Replaced { time_ms: self.meta.stamp_ms, by: new }), effects);
         }
         true
     }
@@ -409,7 +410,7 @@ impl State {
         payout: &Payout,
         rows: &[PayoutRow],
         decision: Decision<'_>,
-        fx: &mut Effects,
+        effects: &mut Effects,
     ) -> bool {
         if self.payout(&payout.name).is_some()
             || rows_digest(rows) != payout.digest
@@ -427,19 +428,26 @@ impl State {
         let purpose = format!("paid by {}", payout.name);
         for (node, points) in due {
             if self.members.contains_key(&node) {
-                self.issue_lacking(node, points, &purpose, fx);
+                self.issue_lacking(node, points, &purpose, effects);
             } else {
                 let issued = self.meta.issue(&mut Hot::default(), points);
                 let line =
                     self.ledger_line(LineKind::Payout, Account::Treasury, Account::Paid, issued, self.meta.stamp_ms);
-                fx.add_line(LedgerLine { reason: format!("earned after the restored backup, and {purpose}"), ..line });
+                effects.add_line(LedgerLine {
+                    reason: format!("earned after the restored backup, and {purpose}"),
+                    ..line
+                });
             }
         }
 
         let number = self.payouts.len() as u32 + 1;
         let round = self.meta.settled;
-        self.pay_rows(Payout { number, round, index: fx.index, returned: None, ..payout.clone() }, rows.into(), fx);
-        decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), payout.paid.describe(), fx);
+        self.pay_rows(
+            Payout { number, round, index: effects.index, returned: None, ..payout.clone() },
+            rows.into(),
+            effects,
+        );
+        decision.log_change(ChangeSubject::Payout(payout.name.clone()), String::new(), payout.paid.describe(), effects);
         true
     }
 }

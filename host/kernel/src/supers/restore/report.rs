@@ -206,9 +206,9 @@ impl State {
     }
 
     /// Adds to the list of the restore. A command can call this once.
-    pub(super) fn report_differences(&mut self, differences: Vec<Difference>, fx: &mut Effects) {
+    pub(super) fn report_differences(&mut self, differences: Vec<Difference>, effects: &mut Effects) {
         if self.has(Feature::WholeRestoreReport) {
-            self.attach(Attachment::Differences(differences), fx);
+            self.attach(Attachment::Differences(differences), effects);
         } else if let Some(report) = self.restore_report() {
             differences.into_iter().for_each(|difference| Finding::add(&mut report.findings, difference));
         }
