@@ -17,7 +17,7 @@
 //! walks, signed partial reports, merge, guard, the leader's timing, the cluster's time, settlements, seats, ledger, and the answers to hellos.
 //! So is the follower: its choice of supers, its waits, its frames and its files. A super's sockets and tasks are a model. With
 //! `--real`, Raft, the store and the gRPC between replicas are real too, which is several times slower. TLS is tested in
-//! `tests/cluster`.
+//! `tests/end-to-end`.
 //!
 //! If a seed fails, either the program or the simulation is wrong. Never weaken the oracle to make a seed pass.
 #![forbid(unsafe_code)]

@@ -247,10 +247,10 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/cookbook/owner-cap", &["pingward-sdk"]),
     ("plugins/cookbook/work-share", &["pingward-sdk"]),
     ("tests/support", &[]),
-    ("tests/steady-time", &[]),
+    ("tests/support/steady-time", &[]),
     ("tests/fuzz", &[ANY_HOST_CRATE, "pingward-sdk", "check-http", "check-ntp", "check-dns"]),
     ("tests/tidy", &[]),
-    ("tests/misbehave", &["pingward-sdk"]),
+    ("tests/support/misbehave", &["pingward-sdk"]),
     (
         "tests/sim",
         &[
@@ -269,7 +269,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     ("tests/api", &[ANY_HOST_CRATE]),
-    ("tests/cluster", &[ANY_HOST_CRATE]),
+    ("tests/nodes", &[ANY_HOST_CRATE]),
+    ("tests/end-to-end", &[ANY_HOST_CRATE]),
     ("tests/bench", &[ANY_HOST_CRATE, "pingward-sdk", "reward-flat", "ban-strikes"]),
 ];
 

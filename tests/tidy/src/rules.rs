@@ -78,7 +78,7 @@ fn every_crate_inherits_lints_and_versions_from_the_workspace() {
 #[test]
 fn unsafe_code_is_forbidden_in_every_crate() {
     for (folder, manifest) in members() {
-        if folder.starts_with("plugins") || folder == "tests/misbehave" {
+        if folder.starts_with("plugins") || folder == "tests/support/misbehave" {
             // Plugins cannot forbid unsafe code, because their generated bindings and the allocator of the SDK need it.
             continue;
         }

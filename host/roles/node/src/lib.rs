@@ -1,13 +1,11 @@
 //! Starts a node of any role, for the program `pingward`, the demo and the tests.
 //!
 //! Each role is a crate: [`supernode`], [`follower`], [`validator`] and [`bootstrap`]. A super's API is in [`routes`].
-//! The crate [`server`] runs one role. This crate only chooses the role that a config names, so its tests are those
-//! that need several roles.
+//! The crate [`server`] runs one role. This crate only chooses the role that a config names. Tests that need several
+//! roles are in `tests/nodes`.
 #![forbid(unsafe_code)]
 
 pub mod audit;
-#[cfg(test)]
-mod tests;
 
 use std::sync::Arc;
 

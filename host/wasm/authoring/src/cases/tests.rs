@@ -284,7 +284,7 @@ fn rows_that_do_not_fit_the_policy_are_rejected() {
 
 #[test]
 fn a_case_of_an_earlier_layout_tests_a_later_version() {
-    const COUNTER: &[u8] = include_bytes!("../../../../../tests/misbehave/misbehave.wasm");
+    const COUNTER: &[u8] = include_bytes!("../../../../../tests/support/misbehave/misbehave.wasm");
     let engine = Engine::new().unwrap();
     let run = |schema: &str, expected: &str| {
         let text = format!(

@@ -1,4 +1,4 @@
-//! A policy built with the SDK that misbehaves as configured (`tests/misbehave`). Tests the panic hook, function names
+//! A policy built with the SDK that misbehaves as configured (`tests/support/misbehave`). Tests the panic hook, function names
 //! in traps, and memory in a real component.
 
 use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
@@ -6,7 +6,7 @@ use policy::{Admitted, Findings, admit};
 
 use crate::guests::{engine, judge};
 
-const MISBEHAVE: &[u8] = include_bytes!("../../../../../tests/misbehave/misbehave.wasm");
+const MISBEHAVE: &[u8] = include_bytes!("../../../../../tests/support/misbehave/misbehave.wasm");
 
 fn admitted(act: &str, always: bool) -> Result<Admitted, Findings> {
     let config = format!(r#"{{"act":"{act}","always":{always},"memory":1}}"#);
@@ -20,7 +20,10 @@ fn every_configured_failure_causes_its_fault() {
         (
             "index",
             FaultKind::Trap,
-            ["index out of bounds: the len is 0 but the index is 15 ", "panicked at tests/misbehave/src/lib.rs:"],
+            [
+                "index out of bounds: the len is 0 but the index is 15 ",
+                "panicked at tests/support/misbehave/src/lib.rs:",
+            ],
         ),
         ("refuse", FaultKind::Refused, ["it does not want to", ""]),
         ("loop", FaultKind::Fuel, ["it used up its", "misbehave::Misbehave"]),

@@ -1,1 +1,0 @@
-../../host/roles/node/build.rs

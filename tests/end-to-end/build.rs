@@ -1,0 +1,1 @@
+../nodes/build.rs
