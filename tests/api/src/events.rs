@@ -4,9 +4,9 @@ use axum::http::Request;
 use http_body_util::BodyExt as _;
 use rest::bus::{Events, STORED_EVENTS, Start};
 use serde_json::Value;
+use test_support::event_source::{EventSource, Message};
 use tower::ServiceExt as _;
 
-use super::event_source::{EventSource, Message};
 use super::rig::{RUN, Rig, key};
 
 /// Connects as a browser.

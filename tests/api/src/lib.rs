@@ -18,7 +18,6 @@ mod earlier_levels;
 mod earnings;
 mod earnings_batches;
 mod entries;
-mod event_source;
 mod events;
 mod explain;
 mod forecast;

@@ -13,8 +13,8 @@ use policy::Admitted;
 use store::{Disk, Store};
 
 use crate::cluster::{BenchCluster, DefaultPolicies};
+use crate::compared::ComparedPolicy;
 use crate::figures::{Samples, print_head, print_target};
-use crate::native::ComparedPolicy;
 
 mod columns;
 

@@ -8,9 +8,8 @@ use cluster::kit::{
     Process, Site, free_address, get, program, request, until, wait_for_round, wait_for_rounds, wait_until_paid,
     wait_until_paid_again,
 };
+use guests::bombs;
 use rustix::process::Signal;
-
-use crate::bombs;
 
 /// Checks that super and follower work without a log: rounds, settings, reload, restart of the super, and shutdown.
 /// `log` creates the standard error of a process. After `close_log`, nothing can be written to it.

@@ -9,10 +9,6 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../../../host/wasm/sandbox/tests/compile/bombs.rs"]
-#[allow(dead_code, reason = "these tests do not use all of its functions")]
-mod bombs;
-
 mod advice;
 mod approvals;
 mod backtest;

@@ -12,8 +12,7 @@ use cluster::kit::{
     Process, Site, TIMEOUT, find_program, free_address, send_request, start_super, try_get, until, wait_for_round,
 };
 use serde_json::Value;
-
-use crate::event_source::{Connection, EventSource};
+use test_support::event_source::{Connection, EventSource};
 
 const STREAM: &str = "/v1/events?kinds=settings";
 

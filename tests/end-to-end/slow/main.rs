@@ -8,12 +8,6 @@
     reason = "a test that fails may panic and print what it saw"
 )]
 
-#[path = "../../../host/wasm/sandbox/tests/compile/bombs.rs"]
-#[allow(dead_code, reason = "these tests do not use all of its functions")]
-mod bombs;
-#[path = "../../api/src/event_source.rs"]
-mod event_source;
-
 mod address_filter;
 mod balancers;
 mod builtins;

@@ -6,10 +6,9 @@ use cluster::kit::{
     Process, Site, get, get_round, last_round, program, repository_file, run_err, start_demo, start_followers,
     stretched, try_get, until, wait_for_round,
 };
+use guests::bombs;
 use rustix::process::Signal;
 use serde_json::Value;
-
-use crate::bombs;
 
 #[test]
 fn expensive_component_is_rejected_while_rounds_continue() {

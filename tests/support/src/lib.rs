@@ -1,13 +1,15 @@
 //! What the tests of several crates share: [`skip`] for tests that need a program, [`seeds`] for tests with many cases,
-//! [`openapi`] for responses, [`strikes`] for history, [`files`] for sources and fixtures, and [`assert_snapshot`] for
-//! generated files.
+//! [`stretch`] for slow machines, [`openapi`] and [`event_source`] for responses, [`strikes`] for history, [`files`] for
+//! sources and fixtures, and [`assert_snapshot`] for generated files.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+pub mod event_source;
 pub mod openapi;
+pub mod stretch;
 pub mod strikes;
 
 /// Reports that a check cannot run on this machine. `reason` says what was not checked, and what to install.

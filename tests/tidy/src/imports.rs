@@ -247,6 +247,8 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plugins/cookbook/owner-cap", &["pingward-sdk"]),
     ("plugins/cookbook/work-share", &["pingward-sdk"]),
     ("tests/support", &[]),
+    ("tests/support/guests", &["kernel", "policy", "pingward-sdk"]),
+    ("tests/support/native", &["kernel", "pingward-sdk"]),
     ("tests/support/steady-time", &[]),
     ("tests/fuzz", &[ANY_HOST_CRATE, "pingward-sdk", "check-http", "check-ntp", "check-dns"]),
     ("tests/tidy", &[]),
@@ -293,7 +295,7 @@ fn crates_import_only_the_crates_listed_for_them() {
                 workspace["workspace"]["dependencies"][used]["path"].as_str().unwrap().starts_with("host/");
             let is_allowed = allowed.contains(&used.as_str())
                 || is_of_host && allowed.contains(&ANY_HOST_CRATE)
-                || ["test-support", "steady-time", "fuzz", "test-cluster"].contains(&used.as_str());
+                || ["test-support", "guests", "native", "steady-time", "fuzz", "test-cluster"].contains(&used.as_str());
             assert!(is_allowed, "{folder} may not import {used}: see MAY_IMPORT in tests/tidy");
         }
     }

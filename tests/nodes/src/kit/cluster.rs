@@ -8,10 +8,10 @@ use net::keys::NodeKey;
 use server::Node;
 use supernode::group::{Disks, Group};
 use tempfile::TempDir;
+use test_support::stretch::stretched;
 use tokio::time::timeout;
 
 use super::requests::{decide, repeat};
-use super::stretch::stretched;
 use super::{HANG, end, follower_key, group, rounds_of, start_super};
 use node::StartOptions;
 

@@ -10,6 +10,7 @@ use serde_json::Value;
 use server::Node;
 use supernode::SuperPart;
 use supernode::group::{Disks, Group};
+use test_support::stretch::stretched;
 use tokio::time::timeout;
 
 use node::StartOptions;
@@ -18,15 +19,13 @@ pub mod cluster;
 pub mod config_file;
 pub mod records;
 pub mod requests;
-#[path = "../../../end-to-end/src/kit/stretch.rs"]
-pub mod stretch;
 
 /// Timeout that only detects hangs. No test depends on its length.
 pub const HANG: Duration = Duration::from_secs(120);
 
 /// Settings with stretched rounds. The timeout is the longest possible one, because this process runs many nodes.
 pub fn rounds_of(interval_ms: u64) -> Settings {
-    let interval_ms = stretch::stretched(interval_ms);
+    let interval_ms = stretched(interval_ms);
     Settings { interval_ms, ping_timeout_ms: interval_ms / 2, ..Settings::default() }
 }
 

@@ -1,6 +1,6 @@
 //! The built-in ban and reward policies, compiled natively from the crates of their components.
 
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Tariff};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward};
 use pingward_sdk::{export, types};
 
 pub(crate) const BAN_STRIKES: &[u8] = b"ban-strikes";
@@ -30,50 +30,10 @@ impl Policy for BuiltinPolicy {
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        let answer =
-            export::judge::<ban_strikes::Strikes>(call.config, &round(call), &members(call), call.memory.into());
-        let types::Judgement { strikes, standing, until, reasons, memory } = answer.expect("it has no fault");
-        Evaluation::native(Ok(Judgement { strikes, standing, until, reasons, memory }))
+        Evaluation::native(Ok(native::judge::<ban_strikes::Strikes>(call).expect("it has no fault")))
     }
 
     fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        let answer = export::settle::<reward_flat::Flat>(call.config, &round(call), &members(call), call.memory.into());
-        let types::Settlement { points, reasons, memory, tariff } = answer.expect("it has no fault");
-
-        let types::Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib } = tariff;
-        let tariff = Tariff { overclaim_bp, overclaim_min, record_fee, record_fee_kib };
-        Evaluation::native(Ok(Reward { points, reasons, memory, tariff }))
-    }
-}
-
-fn round(Call { round, .. }: &Call<'_>) -> types::Round {
-    types::Round {
-        number: round.number,
-        now_ms: round.now_ms,
-        elapsed_ms: round.elapsed_ms,
-        interval_ms: round.interval_ms,
-        population: round.population,
-        suspect: round.suspect,
-        seed: round.seed.0.into(),
-    }
-}
-
-fn members(call: &Call<'_>) -> types::Members {
-    let members = call.members.clone();
-    let extra = members.extra.into_iter().map(|column| types::Column { name: column.name, values: column.values });
-    types::Members {
-        presence: members.presence,
-        facts: members.facts,
-        rtt_us: members.rtt_us,
-        observers: members.observers,
-        age: members.age,
-        standing: members.standing,
-        strikes: members.strikes,
-        earned: members.earned,
-        data: members.data,
-        class: members.class,
-        group: members.group,
-        flags: members.flags,
-        extra: extra.collect(),
+        Evaluation::native(Ok(native::reward::<reward_flat::Flat>(call).expect("it has no fault")))
     }
 }

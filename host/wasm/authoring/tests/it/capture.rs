@@ -2,12 +2,11 @@
 //! that cause it.
 
 use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
+use guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};
 use kernel::Settings;
 use kernel::policies::calls::Inputs;
 use kernel::policies::interface::{Policy, Slot, sample};
 use policy::{Environment, Purpose, admit, prepare};
-
-use crate::guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};
 
 /// A policy that panics if a member has the class 7.
 fn panics_for_class_7() -> Guest {

@@ -1,9 +1,8 @@
 //! The log lines that a case shows.
 
 use authoring::cases;
+use guests::{Guest, engine, logging_guest};
 use kernel::policies::interface::Slot;
-
-use crate::guests::{Guest, engine, logging_guest};
 
 /// Runs a case with a policy that logs a line for each member. Returns the numbers of shown and of omitted lines.
 fn count_lines(inputs: &str) -> (usize, usize) {

@@ -7,13 +7,6 @@
     reason = "a test that fails may panic"
 )]
 
-#[path = "../../../sandbox/tests/it/checker.rs"]
-#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
-mod checker;
-#[path = "../../../sandbox/tests/it/guests.rs"]
-#[allow(dead_code, reason = "only the tests of the sandbox use all of it")]
-mod guests;
-
 mod capture;
 mod log;
 mod measure;

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use authoring::measure;
+use guests::{Guest, valid_guest};
 use kernel::policies::interface::Slot;
-
-use crate::guests::{Guest, valid_guest};
 
 const TURNS: u64 = 100_000;
 

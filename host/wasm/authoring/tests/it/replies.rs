@@ -1,10 +1,9 @@
 //! Cases for a check that fails on one reply.
 
 use authoring::cases;
+use guests::checker::{Checker, TRAP_ON_THREE_BYTES};
+use guests::engine;
 use kernel::policies::interface::Slot;
-
-use crate::checker::{Checker, TRAP_ON_THREE_BYTES};
-use crate::guests::engine;
 
 #[test]
 fn a_case_names_the_reply_that_causes_a_trap() {

@@ -3,14 +3,12 @@
 use std::sync::OnceLock;
 
 use authoring::{BuildError, BuildOptions, Language, build, project};
+use guests::random_replies::compare_with_native;
+use guests::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 use kernel::policies::interface::{Description, Policy as _, Slot};
 use kernel::records::review::{Review, ReviewedRecord};
 use policy::Admitted;
 use proptest::prelude::*;
-
-use crate::native;
-use crate::random_replies::compare_with_native;
-use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
 const COSMOS_WINDOW: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/cosmos-window.wasm");
 const RIPE_ATLAS: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/ripe-atlas.wasm");
@@ -71,8 +69,8 @@ fn descriptions_match_except_for_the_name() {
 #[test]
 fn invalid_configs_are_rejected_with_the_same_message() {
     let refusal = |slot: Slot, component: &[u8], config: &str| {
-        let limits = crate::guests::limits();
-        policy::admit(crate::guests::engine(), slot, component, config, &limits).unwrap_err().to_string()
+        let limits = guests::limits();
+        policy::admit(guests::engine(), slot, component, config, &limits).unwrap_err().to_string()
     };
 
     for config in [

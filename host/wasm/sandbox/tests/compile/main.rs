@@ -10,10 +10,6 @@
     reason = "a test that fails may panic, and this one prints its results"
 )]
 
-mod bombs;
-#[path = "../it/guests.rs"]
-#[allow(dead_code, reason = "only the other tests use all of it")]
-mod guests;
 mod tests;
 
 use std::process::ExitCode;

@@ -3,12 +3,13 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use guests::bombs;
+use guests::{BAN_STRIKES, REWARD_FLAT, judge, limits, valid_guest};
 use kernel::policies::interface::Slot;
 use policy::{Admitted, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 use test_support::seeds;
 
-use crate::guests::{BAN_STRIKES, REWARD_FLAT, judge, limits, valid_guest};
-use crate::{COMPILE, bombs};
+use crate::COMPILE;
 
 macro_rules! all {
     ($($name:ident),* $(,)?) => { pub const ALL: &[(&str, fn())] = &[$((stringify!($name), $name)),*]; };

@@ -1,9 +1,8 @@
+use guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};
 use kernel::Digest;
 use kernel::policies::interface::{LimitSettings, Policy as _, Slot};
 use policy::{CHECKS, Environment, Findings, Purpose, admit, inspect, prepare};
 use test_support::seeds;
-
-use crate::guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};
 
 /// Asserts that this check rejects the component with exactly one finding, which contains all `words`.
 #[track_caller]
@@ -20,7 +19,7 @@ fn assert_rejected<T: std::fmt::Debug>(result: Result<T, Findings>, check: &str,
 
 #[test]
 fn default_policies_are_admitted() {
-    let limits = crate::guests::limits();
+    let limits = guests::limits();
     for (slot, bytes, name) in [
         (Slot::Reward, REWARD_FLAT, "reward-flat"),
         (Slot::Ban, BAN_STRIKES, "ban-strikes"),
@@ -36,7 +35,7 @@ fn default_policies_are_admitted() {
 
 #[test]
 fn admitted_policy_is_prepared_again_with_lowered_limits() {
-    let limits = crate::guests::limits();
+    let limits = guests::limits();
     for (slot, bytes) in [(Slot::Reward, REWARD_FLAT), (Slot::Ban, BAN_STRIKES), (Slot::Signing, SIGN_BASIC)] {
         let before = admit(engine(), slot, bytes, "{}", &limits).unwrap().description;
         let lowered = LimitSettings { state_bytes: 0, fuel_base: 1, memory_base_bytes: 1, ..limits };
@@ -51,7 +50,7 @@ fn admitted_policy_is_prepared_again_with_lowered_limits() {
 
 #[test]
 fn digest_depends_on_the_config() {
-    let limits = crate::guests::limits();
+    let limits = guests::limits();
     let digest = |config| admit(engine(), Slot::Ban, BAN_STRIKES, config, &limits).unwrap().digest;
     assert_ne!(digest(r#"{"ban":5}"#), digest(r#"{"ban":6}"#));
     assert_eq!(digest(r#"{"ban":5}"#), digest(r#"{"ban":5}"#));
@@ -59,7 +58,7 @@ fn digest_depends_on_the_config() {
 
 #[test]
 fn config_error_contains_the_policys_message() {
-    let admit = |config| admit(engine(), Slot::Ban, BAN_STRIKES, config, &crate::guests::limits());
+    let admit = |config| admit(engine(), Slot::Ban, BAN_STRIKES, config, &guests::limits());
     assert_rejected(
         admit(r#"{"wran":1}"#),
         "config",
@@ -124,7 +123,7 @@ fn an_import_of_wasi_is_admitted_and_the_wall_clock_was_a_fault_that_names_it() 
     assert!(guest.admit().unwrap().description.answers_clock);
     let earlier = kernel::policies::interface::WasiAnswers::Runtime;
     assert_rejected(
-        policy::admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &crate::guests::limits(), earlier),
+        policy::admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &guests::limits(), earlier),
         "self-test",
         &["trap: it called `wasi:clocks/wall-clock@0.2.6#now`", "no wall clock"],
     );
@@ -237,7 +236,7 @@ fn invalid_descriptions_are_rejected() {
 
 #[test]
 fn inspect_shows_components_that_admission_would_reject() {
-    let limits = crate::guests::limits();
+    let limits = guests::limits();
     let inspection = inspect(engine(), BAN_STRIKES, "{}", &limits).unwrap();
     assert_eq!((inspection.slot, inspection.world().as_deref()), (Some(Slot::Ban), Some("ban-policy")));
     assert_eq!((inspection.wit_version.as_deref(), inspection.wit_versions), (Some("1.0.0"), "1.0.x"));

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use guests::{BAN_STRIKES, judge, limits};
 use kernel::policies::interface::Slot;
 use policy::{Admitted, Cache, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
-
-use crate::guests::{BAN_STRIKES, judge, limits};
 
 #[derive(Default)]
 struct Warnings(Arc<Mutex<Vec<String>>>);

@@ -1,11 +1,10 @@
 //! The shipped checks: their components return the same results as their native builds, within the default limits.
 
+use guests::random_replies::compare_with_native;
+use guests::{admitted, engine, limits};
 use kernel::checks::exchange::{self, BATCH_BYTES, REPLY_BYTES, Reply, Transport};
 use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
 use policy::inspect;
-
-use crate::guests::{admitted, engine, limits};
-use crate::random_replies::compare_with_native;
 
 const HTTP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-http.wasm");
 const TCP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-tcp.wasm");

@@ -3,13 +3,12 @@
 //!
 //! Never rebuild the files in `tests/fixtures`: a release that rejects one of them breaks its users' policies.
 
+use guests::{WIT, engine, judge, limits, valid_guest};
 use kernel::policies::interface::{Call, Column, Members, Policy as _, RoundInput, Slot};
 use kernel::records::review::{BatchContext, Review, ReviewedRecord};
 use kernel::{Digest, NodeId};
 use policy::{PreparedPolicy, admit, inspect};
 use test_support::seeds;
-
-use crate::guests::{WIT, engine, judge, limits, valid_guest};
 
 /// A component that was built when contract 1.0.0 was released.
 struct Fixture {
@@ -146,7 +145,7 @@ fn policies_for_1_0_0_load_and_return_the_same_results() {
 }
 
 /// A guest for a possible later contract, with another version and one more interface.
-fn guest_for_version(version: &'static str) -> crate::guests::Guest {
+fn guest_for_version(version: &'static str) -> guests::Guest {
     let mut guest = valid_guest();
     guest.version = version;
     let more = "interface weather { is-raining: func() -> bool; }\n\n/// Fills the slot `reward`";

@@ -1,12 +1,10 @@
 //! Default policies: component and native build return the same results over random rounds and configs.
 
+use guests::{BAN_STRIKES, REWARD_FLAT, admitted};
 use kernel::Digest;
 use kernel::policies::interface::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
 use proptest::prelude::*;
 use test_support::seeds;
-
-use crate::guests::{BAN_STRIKES, REWARD_FLAT, admitted};
-use crate::native;
 
 type Row = ((u8, u16, u32, u16, u32), (u8, u16, u64, u64), (u32, u32, u32));
 

@@ -1,6 +1,6 @@
 //! The engine's settings that give a policy the same result on every processor.
 
-use crate::guests::{Guest, admit_ban, assert_rejected, judge, valid_guest};
+use guests::{Guest, admit_ban, assert_rejected, judge, valid_guest};
 
 /// x86 makes a NaN with the sign bit, and ARM one without. The operands come from memory, so no compiler folds them.
 #[test]

@@ -1,7 +1,6 @@
+use guests::{BAN_STRIKES, Guest, engine, judge, logging_guest, valid_guest};
 use kernel::policies::interface::{Call, Fault, FaultKind, LimitSettings, Policy, Slot, sample};
 use policy::{PreparedPolicy, admit};
-
-use crate::guests::{BAN_STRIKES, Guest, engine, judge, logging_guest, valid_guest};
 
 /// A guest that passes admission and misbehaves later: only with 3 members, which the self-test never uses.
 fn misbehaving_later(mut guest: Guest) -> PreparedPolicy {
@@ -45,7 +44,7 @@ fn assert_fault(guest: &Guest, kind: FaultKind, words: &str) {
     assert_eq!(fault.kind, kind, "{fault}");
     assert!(fault.message.contains(words), "{fault}\nlacks: {words}");
 
-    let limits = crate::guests::limits();
+    let limits = guests::limits();
     let next = admit(engine(), Slot::Ban, BAN_STRIKES, "{}", &limits).unwrap();
     assert!(judge(&next.policy, "{}").is_ok());
 }
@@ -80,7 +79,7 @@ fn endless_loop_at_start_or_in_describe_runs_out_of_fuel() {
 #[test]
 fn timeout_applies_if_fuel_is_left() {
     let policy = misbehaving_later(before("(loop $l (br $l))"));
-    let limits = LimitSettings { fuel_base: u64::MAX / 2, deadline_ms: 30, ..crate::guests::limits() };
+    let limits = LimitSettings { fuel_base: u64::MAX / 2, deadline_ms: 30, ..guests::limits() };
     let fault = judge_three(&policy.with_limits(limits)).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Deadline);
     assert!(fault.message.starts_with("it took longer than 30 ms"), "{fault}");

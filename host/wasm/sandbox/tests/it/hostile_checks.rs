@@ -1,12 +1,11 @@
 //! Checks that break the contract: admission rejects them, or their calls end in a fault.
 
+use guests::checker::{Checker, TRAP_ON_THREE_BYTES};
+use guests::{BAN_STRIKES, assert_rejected, engine, limits};
 use kernel::checks::exchange::{self, BATCH_CHECKS, REQUEST_BYTES, Reply};
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::policies::interface::{FaultKind, Policy as _, Slot};
 use policy::admit;
-
-use crate::checker::{Checker, TRAP_ON_THREE_BYTES};
-use crate::guests::{BAN_STRIKES, assert_rejected, engine, limits};
 
 const ENDLESS_LOOP: &str = "(loop $forever (br $forever))";
 const ONE_TOO_FEW: &str = "(i32.store offset=8 (local.get $out) (i32.sub (local.get $n) (i32.const 1)))";

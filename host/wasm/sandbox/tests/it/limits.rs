@@ -1,12 +1,11 @@
 //! Limits grow with the population, and the members' memory is passed on unchanged.
 
+use guests::{Guest, engine, valid_guest};
 use kernel::Digest;
 use kernel::policies::interface::{
     Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot,
 };
 use policy::{PreparedPolicy, admit};
-
-use crate::guests::{Guest, engine, valid_guest};
 
 /// A policy that stores `bytes` bytes for each member, and adds 1 to each of them in every round.
 fn guest_with_memory(bytes: u32) -> Guest {
@@ -53,7 +52,7 @@ fn judge(policy: &PreparedPolicy, population: usize, memory: &[u8]) -> Evaluatio
 
 #[test]
 fn each_member_gets_its_own_memory() {
-    let policy = admitted(&guest_with_memory(3), &crate::guests::limits());
+    let policy = admitted(&guest_with_memory(3), &guests::limits());
     let mut memory = vec![0, 1, 2, 10, 11, 12, 255, 0, 9];
     for _ in 0..2 {
         memory = judge(&policy, 3, &memory).result.unwrap().memory;
@@ -63,7 +62,7 @@ fn each_member_gets_its_own_memory() {
 
 #[test]
 fn the_largest_memory_fits_its_limits() {
-    let limits = LimitSettings { state_bytes: 4_096, ..crate::guests::limits() };
+    let limits = LimitSettings { state_bytes: 4_096, ..guests::limits() };
     let guest = Guest { before: String::new(), ..guest_with_memory(4_096) };
     let policy = admitted(&guest, &limits);
     let memory = vec![7; 20_000 * 4_096];
@@ -73,7 +72,7 @@ fn the_largest_memory_fits_its_limits() {
 
 #[test]
 fn limits_scale_with_the_population_and_apply() {
-    let generous = crate::guests::limits();
+    let generous = guests::limits();
     let policy = admitted(&guest_with_memory(200), &generous);
     let kind = |limits: LimitSettings, population: usize| {
         let run = judge(&policy.with_limits(limits), population, &vec![0; population * 200]);
@@ -97,7 +96,7 @@ fn limits_scale_with_the_population_and_apply() {
 
 #[test]
 fn simultaneous_evaluations_wait_and_succeed() {
-    let policy = admitted(&guest_with_memory(8), &crate::guests::limits());
+    let policy = admitted(&guest_with_memory(8), &guests::limits());
     let results: Vec<bool> = std::thread::scope(|scope| {
         let evaluate = || judge(&policy, 100, &[0; 800]).result.is_ok();
         let threads: Vec<_> = (0..16).map(|_| scope.spawn(move || (0..20).all(|_| evaluate()))).collect();

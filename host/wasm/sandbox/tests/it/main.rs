@@ -7,10 +7,6 @@
     reason = "a test that fails may panic"
 )]
 
-mod checker;
-mod guests;
-mod random_replies;
-
 mod admission;
 mod cache;
 mod checks;
@@ -22,6 +18,5 @@ mod hostile_checks;
 mod limits;
 mod loader;
 mod misbehave;
-mod native;
 mod signing;
 mod wasi;

@@ -1,16 +1,15 @@
 //! A policy built with the SDK that misbehaves as configured (`tests/support/misbehave`). Tests the panic hook, function names
 //! in traps, and memory in a real component.
 
+use guests::{engine, judge};
 use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
 use policy::{Admitted, Findings, admit};
-
-use crate::guests::{engine, judge};
 
 const MISBEHAVE: &[u8] = include_bytes!("../../../../../tests/support/misbehave/misbehave.wasm");
 
 fn admitted(act: &str, always: bool) -> Result<Admitted, Findings> {
     let config = format!(r#"{{"act":"{act}","always":{always},"memory":1}}"#);
-    admit(engine(), Slot::Ban, MISBEHAVE, &config, &crate::guests::limits())
+    admit(engine(), Slot::Ban, MISBEHAVE, &config, &guests::limits())
 }
 
 #[test]
@@ -53,12 +52,12 @@ fn slow_policy_within_its_fuel_hits_the_timeout() {
     let admitted = admitted("slow", true).unwrap();
     let config = r#"{"act":"slow","always":true,"memory":1}"#;
     judge(&admitted.policy, config).unwrap();
-    let with_short_timeout = admitted.policy.with_limits(LimitSettings { deadline_ms: 1, ..crate::guests::limits() });
+    let with_short_timeout = admitted.policy.with_limits(LimitSettings { deadline_ms: 1, ..guests::limits() });
     let fault = judge(&with_short_timeout, config).unwrap_err();
     assert_eq!(fault.kind, FaultKind::Deadline, "{fault}");
 
     // A validator has no time limit.
-    let limits = policy::Purpose::Signing.limits(LimitSettings { deadline_ms: 1, ..crate::guests::limits() });
+    let limits = policy::Purpose::Signing.limits(LimitSettings { deadline_ms: 1, ..guests::limits() });
     judge(&admitted.policy.with_limits(limits), config).unwrap();
 }
 

@@ -1,5 +1,6 @@
 //! Signing policies: additional admission checks, limits, and the results of the default policy.
 
+use guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, component, engine, limits};
 use kernel::policies::interface::{Call, FaultKind, LimitSettings, Policy, Slot, sample};
 use kernel::records::review::{self, BatchContext, POLICY_FAULT, Review, ReviewedRecord};
 use policy::{Admitted, Findings, PreparedPolicy, admit, inspect};
@@ -7,9 +8,6 @@ use proptest::prelude::*;
 use test_support::seeds;
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
-
-use crate::guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, component, engine, limits};
-use crate::native;
 
 const SIGN_QUOTA: &[u8] = include_bytes!("../../../../../plugins/prebuilt/sign-quota.wasm");
 

@@ -1,11 +1,10 @@
 //! The constant answers of WASI, their limits, and policies that get none.
 
+use guests::{Guest, assert_rejected, engine, limits, valid_guest};
 use kernel::policies::interface::WasiAnswers;
 use kernel::policies::interface::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
 use kernel::{Digest, Feature};
 use policy::{Environment, Loader, PreparedPolicy, Purpose, admit_for_cluster, prepare};
-
-use crate::guests::{Guest, assert_rejected, engine, limits, valid_guest};
 
 /// A guest that runs `code` in `judge`. `$print` prints the start of a panic's report, which has 40 bytes.
 fn guest(code: &str) -> Guest {

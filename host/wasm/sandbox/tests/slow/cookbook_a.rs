@@ -1,13 +1,12 @@
 //! Cookbook policies, first half: component and native build return the same results over random rounds with memory.
 
+use guests::random_rounds::{
+    Cluster, Observation, RandomRound, admitted, check_ban_policy, check_reward_policy, rounds,
+};
 use kernel::policies::interface::{Call, Policy, Slot};
 use pingward_sdk::{BanPolicy, RewardPolicy};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
-
-use crate::random_rounds::{
-    Cluster, Observation, RandomRound, admitted, check_ban_policy, check_reward_policy, rounds,
-};
 
 const NTP_POOL: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/ntp-pool.wasm");
 const COSMOS_WINDOW: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/cosmos-window.wasm");

@@ -1,13 +1,11 @@
 //! Cookbook policies, second half: component and native build return the same results over random rounds with memory.
 
+use guests::admitted;
 use kernel::Digest;
 use kernel::policies::interface::{
     Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
 };
 use proptest::prelude::*;
-
-use crate::guests::admitted;
-use crate::native;
 
 const LIDO_CSM: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/lido-csm.wasm");
 const NETWORK_SHARE: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/network-share.wasm");

@@ -1,10 +1,9 @@
 //! The cookbook's check, and its policies that read the results of checks: components and native builds agree.
 
+use guests::random_replies::compare_with_native;
+use guests::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 use kernel::policies::interface::Slot;
 use proptest::prelude::*;
-
-use crate::random_replies::compare_with_native;
-use crate::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
 
 const DNS: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/check-dns.wasm");
 const RPC_LAG: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/rpc-lag.wasm");

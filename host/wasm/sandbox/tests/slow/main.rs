@@ -8,16 +8,6 @@
     reason = "a test that fails may panic"
 )]
 
-#[path = "../it/guests.rs"]
-#[allow(dead_code, reason = "only the other tests use all of it")]
-mod guests;
-#[path = "../it/native.rs"]
-#[allow(dead_code, reason = "only the other tests use all of it")]
-mod native;
-#[path = "../it/random_replies.rs"]
-mod random_replies;
-mod random_rounds;
-
 mod cookbook_a;
 mod cookbook_b;
 mod cookbook_checks;

@@ -1,9 +1,8 @@
 //! A hostile guest that must be large to have an effect.
 
+use guests::{Guest, engine, judge, valid_guest};
 use kernel::policies::interface::{LimitSettings, Slot};
 use policy::admit;
-
-use crate::guests::{Guest, engine, judge, valid_guest};
 
 /// A compiler may hoist pure code from a branch that is never taken to the head of the surrounding loop, where it costs
 /// no fuel. The guest would then run for minutes until the timeout, but use hardly any fuel.

@@ -9,8 +9,7 @@ use policy::{Admitted, admit};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
 
-use crate::guests::engine;
-use crate::native;
+use crate::engine;
 
 /// What the supers observe of one member in one round.
 #[derive(Clone, Debug)]
@@ -52,7 +51,7 @@ pub fn rounds() -> impl Strategy<Value = Vec<RandomRound>> {
 }
 
 pub fn admitted(slot: Slot, component: &[u8], config: &str) -> Admitted {
-    let limits = LimitSettings { state_bytes: 4_096, ..crate::guests::limits() };
+    let limits = LimitSettings { state_bytes: 4_096, ..crate::limits() };
     admit(engine(), slot, component, config, &limits).unwrap()
 }
 

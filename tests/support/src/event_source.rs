@@ -1,5 +1,4 @@
-//! Reads server-sent events as a browser's `EventSource` does: see section 9.2 of the HTML standard. The end-to-end
-//! tests use this file too.
+//! Reads server-sent events as a browser's `EventSource` does: see section 9.2 of the HTML standard.
 
 /// What a browser remembers of an event source between two connections.
 #[derive(Clone, Debug, Default)]

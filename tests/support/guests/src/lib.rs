@@ -2,6 +2,13 @@
 //!
 //! They use the canonical ABI directly. `describe` gets the config as pointer and length; `judge` and `settle` get one
 //! pointer to all their arguments. Each returns a pointer to its result. Offsets follow from `wit/policy.wit`.
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test that fails may panic")]
+#![forbid(unsafe_code)]
+
+pub mod bombs;
+pub mod checker;
+pub mod random_replies;
+pub mod random_rounds;
 
 use std::sync::OnceLock;
 
@@ -10,12 +17,12 @@ use policy::{Admitted, Engine, Findings, admit};
 use wit_component::{ComponentEncoder, StringEncoding};
 use wit_parser::Resolve;
 
-pub const WIT: &str = include_str!("../../../../../wit/policy.wit");
-pub const CHECK_WIT: &str = include_str!("../../../../../wit/check/check.wit");
+pub const WIT: &str = include_str!("../../../../wit/policy.wit");
+pub const CHECK_WIT: &str = include_str!("../../../../wit/check/check.wit");
 const WASI_WIT: &str = include_str!("wasi.wit");
-pub const REWARD_FLAT: &[u8] = include_bytes!("../../../../../plugins/prebuilt/reward-flat.wasm");
-pub const SIGN_BASIC: &[u8] = include_bytes!("../../../../../plugins/prebuilt/sign-basic.wasm");
-pub const BAN_STRIKES: &[u8] = include_bytes!("../../../../../plugins/prebuilt/ban-strikes.wasm");
+pub const REWARD_FLAT: &[u8] = include_bytes!("../../../../plugins/prebuilt/reward-flat.wasm");
+pub const SIGN_BASIC: &[u8] = include_bytes!("../../../../plugins/prebuilt/sign-basic.wasm");
+pub const BAN_STRIKES: &[u8] = include_bytes!("../../../../plugins/prebuilt/ban-strikes.wasm");
 
 /// Functions for small guests: `$alloc` returns zeroed bytes, and `$list` stores a pointer and a length.
 pub const ALLOCATOR: &str = r#"

@@ -1,4 +1,6 @@
 //! Runs policies without WebAssembly: the same source, linked natively.
+#![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
+#![forbid(unsafe_code)]
 
 use kernel::checks::exchange::{Reply, Request, Seed};
 use kernel::checks::result::{CheckOutcome, Verdict};

@@ -6,8 +6,7 @@ use pingward_sdk::check::Check;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 
-use crate::guests::admitted;
-use crate::native;
+use crate::admitted;
 
 const NOW_US: u64 = 1_767_225_600_000_000;
 

@@ -5,7 +5,7 @@ use policy::{Admitted, Findings, admit};
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
-use crate::guests::{ALLOCATOR, CHECK_WIT, WIT, component, engine, limits};
+use crate::{ALLOCATOR, CHECK_WIT, WIT, component, engine, limits};
 
 /// The self-test has no reply of this length.
 pub const TRAP_ON_THREE_BYTES: &str =

@@ -1,58 +1,21 @@
-//! The default policies without WebAssembly: the same crates, compiled natively and called with the same columns.
+//! Compares the default policies with their native builds: the same crates, called with the same columns.
 
 use std::time::{Duration, Instant};
 
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Members, Policy, Reward};
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward};
 use parking_lot::Mutex;
 use pingward_sdk::{export, types};
 
 use crate::figures::Samples;
 
-/// Copies the columns into SDK types. This time does not count as time of the native policy, because a native policy in
-/// the host would not need a copy.
-pub(crate) fn columns(members: &Members) -> types::Members {
-    let extra = |column: &kernel::policies::interface::Column| types::Column {
-        name: column.name.clone(),
-        values: column.values.clone(),
-    };
-    types::Members {
-        presence: members.presence.clone(),
-        facts: members.facts.clone(),
-        rtt_us: members.rtt_us.clone(),
-        observers: members.observers.clone(),
-        age: members.age.clone(),
-        standing: members.standing.clone(),
-        strikes: members.strikes.clone(),
-        earned: members.earned.clone(),
-        data: members.data.clone(),
-        class: members.class.clone(),
-        group: members.group.clone(),
-        flags: members.flags.clone(),
-        extra: members.extra.iter().map(extra).collect(),
-    }
-}
-
-/// The round as an SDK type.
-pub(crate) fn round_of(call: &Call<'_>) -> types::Round {
-    types::Round {
-        number: call.round.number,
-        now_ms: call.round.now_ms,
-        elapsed_ms: call.round.elapsed_ms,
-        interval_ms: call.round.interval_ms,
-        population: call.round.population,
-        suspect: call.round.suspect,
-        seed: call.round.seed.0.to_vec(),
-    }
-}
-
 /// Calls `reward-flat` natively, with the component's inputs.
-pub(crate) fn reward(call: &Call<'_>, members: &types::Members) -> Result<types::Settlement, String> {
-    export::settle::<reward_flat::Flat>(call.config, &round_of(call), members, call.memory.to_vec())
+fn reward(call: &Call<'_>, members: &types::Members) -> Result<types::Settlement, String> {
+    export::settle::<reward_flat::Flat>(call.config, &native::round(call.round), members, call.memory.to_vec())
 }
 
 /// Calls `ban-strikes` natively, with the component's inputs.
-pub(crate) fn judge(call: &Call<'_>, members: &types::Members) -> Result<types::Judgement, String> {
-    export::judge::<ban_strikes::Strikes>(call.config, &round_of(call), members, call.memory.to_vec())
+fn judge(call: &Call<'_>, members: &types::Members) -> Result<types::Judgement, String> {
+    export::judge::<ban_strikes::Strikes>(call.config, &native::round(call.round), members, call.memory.to_vec())
 }
 
 /// Calls a prepared policy and its native build with the same inputs, measures both, and compares their results.
@@ -68,7 +31,8 @@ pub(crate) struct ComparedPolicy<'a> {
 pub(crate) struct Times {
     pub(crate) wasm: Duration,
     pub(crate) native: Duration,
-    /// Time to copy the columns for the native policy. `native` does not include it.
+    /// Time to copy the columns for the native policy. `native` does not include it, because a native policy in the
+    /// host would not need a copy.
     pub(crate) copying: Duration,
     /// Number of different results.
     pub(crate) differences: u32,
@@ -94,7 +58,7 @@ impl<'a> ComparedPolicy<'a> {
         same: impl FnOnce(&A, &N) -> bool,
     ) -> Evaluation<A> {
         let start = Instant::now();
-        let members = columns(call.members);
+        let members = native::members(call.members);
         let copying = start.elapsed();
         let start = Instant::now();
         let native_answer = native(&members);
