@@ -1,22 +1,19 @@
 //! A cluster with many members, and simulated observations of its super.
 
-use anyhow::{Result, anyhow, bail};
-use kernel::base::envelope::CLAIM_TYPE;
+use anyhow::{Result, anyhow};
 use kernel::base::random::Random;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::{LimitSettings, Slot};
 use kernel::round::{
     GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
-use kernel::signed_requests::Proof;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
-    AuthMethod, Claim, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex,
-    NodeId, RowWrite, Seat, Settings, Signature, State,
+    AuthMethod, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex, NodeId,
+    RowWrite, Seat, Settings, Signature, State,
 };
 use net::keys::NodeKey;
 use policy::{Admitted, Engine};
-use serde_json::{Value, json};
 use store::Store;
 
 const REWARD: &[u8] = include_bytes!("../prebuilt/reward-flat.wasm");
@@ -157,19 +154,6 @@ impl BenchCluster {
         let inputs = DecisionInputs::gather(&self.state, report, partials, self.now_ms);
         let (settle, _) = inputs.run(Some(&policies.ban.policy), Some(&policies.reward.policy), policy::engine_name());
         self.apply(Command::Settle(Box::new(settle)))
-    }
-
-    /// A claim of one of the first [`SIGNERS`] members, as the leader appends it.
-    pub(crate) fn signed_claim(&self, member: u32, sequence: u64, amount: &Value) -> Result<Claim> {
-        let (key, cluster) = (member_key(member), &self.state.meta.cluster);
-        let expires_ms = self.now_ms + 60_000;
-        let payload =
-            json!({ "cluster": cluster.to_string(), "sequence": sequence, "expires_ms": expires_ms, "amount": amount });
-        let payload = payload.to_string().into_bytes();
-        let signatures = vec![(key.id(), key.sign(CLAIM_TYPE, &payload))];
-        let proof = Proof::new(payload, signatures);
-        let Command::Claim(claim) = proof.command(CLAIM_TYPE, cluster, self.now_ms, None)? else { bail!("no claim") };
-        Ok(Claim { via: self.state.meta.leader, ..claim })
     }
 
     /// Writes all applied commands to the disk.

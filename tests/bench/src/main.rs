@@ -3,26 +3,7 @@
 //! The exit code is 3 if a target was missed, and 1 if the measurement failed.
 //!
 //! ```text
-//! cargo run --release --bin bench -- settle
-//! cargo run --release --bin bench -- apply
-//! cargo run --release --bin bench -- load
-//! cargo run --release --bin bench -- backtest
-//! cargo run --release --bin bench -- checks
-//! cargo run --release --bin bench -- listed
-//! cargo run --release --bin bench -- labels
-//! cargo run --release --bin bench -- commits
-//! cargo run --release --bin bench -- requests
-//! cargo run --release --bin bench -- pool
-//! cargo run --release --bin bench -- absent
-//! cargo run --release --bin bench -- records
-//! cargo run --release --bin bench -- audit
-//! cargo run --release --bin bench -- earnings
-//! cargo run --release --bin bench -- outages
-//! cargo run --release --bin bench -- payout
-//! cargo run --release --bin bench -- console
-//! cargo run --release --bin bench -- memory
-//! cargo run --release --bin bench -- flood
-//! cargo run --release --bin bench -- soak
+//! cargo run --release --bin bench -- --help
 //! cargo run --release --bin bench -- followers --count 1000 --seconds 60
 //! ```
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a command line tool")]
@@ -31,16 +12,12 @@
 mod absent;
 mod api_clients;
 mod apply;
-mod audit;
-mod backtest;
 mod checks;
 mod claims;
 mod clients;
 mod cluster;
 mod commits;
 mod compared;
-mod console;
-mod earnings;
 mod etcd;
 mod figures;
 mod flood;
@@ -48,20 +25,16 @@ mod followers;
 mod group;
 mod growth;
 mod history;
-mod labels;
 mod listed;
 mod load;
 mod memory;
-mod outages;
 mod payout;
 mod pool;
 mod process;
 mod records;
 mod requests;
-mod search;
 mod settle;
 mod soak;
-mod start;
 mod verifications;
 mod worker;
 
@@ -93,16 +66,10 @@ enum Command {
     Settle(settle::Options),
     /// Measure the time to load the default policies: compiled here, compiled in a child process, and from the cache.
     Load,
-    /// Measure the start of a super and the opening of records, with the usual size and with ten times as much.
-    Start(start::Options),
-    /// Measure a backtest of a month under four policies, with one thread and with all cores.
-    Backtest(backtest::Options),
     /// Measure the processor time of checks beside the blackbox exporter, and of whole rounds with and without checks.
     Checks(checks::Options),
     /// Measure members without a follower: their sync, their checks beside the blackbox exporter, and their memory.
     Listed(listed::Options),
-    /// Measure an update of the labels of all members: its time, and its history beside that of an hour's rounds.
-    Labels(labels::Options),
     /// Measure commits per second of three supers: from clients of their API, of the log alone, and of signed claims.
     Commits(commits::Options),
     /// Measure the processor time of a small read and of a command, beside a bare HTTP server and etcd.
@@ -113,14 +80,6 @@ enum Command {
     Absent(absent::Options),
     /// Measure sealed records per second, and the time to seal a record, with whole nodes on loopback.
     Records(records::Options),
-    /// Measure searches for records by author, time and body, with the usual number of records and ten times as many.
-    Search(search::Options),
-    /// Simulate a month of rounds, and measure the audit of its history.
-    Audit(audit::Options),
-    /// Simulate a year of rounds, and measure the earnings of 100 nodes, and the reads about one node among many.
-    Earnings(earnings::Options),
-    /// Simulate a month of outages, and measure the pages that show them and the cost of recording them.
-    Outages(outages::Options),
     /// Measure how long a payout to all members of a large cluster delays a round.
     Payout(payout::Options),
     /// Compare what a follower costs a super with a bare TLS server, and check that all pongs are counted.
@@ -131,8 +90,6 @@ enum Command {
     Flood(flood::Options),
     /// Check that the memory of supers stays flat under churn, checks, payouts and records. Takes ten minutes.
     Soak(soak::Options),
-    /// Measure the console in Chromium: first paint, scrolling through many nodes, and what a viewer costs a super.
-    Console(console::Options),
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -168,23 +125,15 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Apply(options) => apply::run(&options)?,
         Command::History(options) => history::run(&options)?,
         Command::Settle(options) => settle::run(&options)?,
-        Command::Start(options) => start::run(&options)?,
         Command::Load => load::run().map(|()| true)?,
-        Command::Backtest(options) => backtest::run(&options)?,
         Command::Checks(options) => checks::run(&options)?,
         Command::Listed(options) => listed::run(&options)?,
-        Command::Labels(options) => labels::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
         Command::Requests(options) => requests::run(&options).map(|()| true)?,
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,
-        Command::Search(options) => search::run(&options)?,
-        Command::Audit(options) => audit::run(&options)?,
-        Command::Earnings(options) => earnings::run(&options)?,
-        Command::Outages(options) => outages::run(&options)?,
         Command::Payout(options) => payout::run(&options)?,
-        Command::Console(options) => console::run(&options)?,
         Command::Memory(options) => memory::run(&options)?,
         Command::Flood(options) => flood::run(&options)?,
         Command::Soak(options) => soak::run(&options)?,

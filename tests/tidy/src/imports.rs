@@ -71,7 +71,6 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "oxen-credit",
             "lido-csm",
             "tor-flags",
-            "my-check",
             "check-http",
             "check-tcp",
             "check-ntp",
