@@ -13,6 +13,11 @@ fn visible_entries(folder: &Path) -> BTreeSet<String> {
     names.filter(|name| !name.starts_with('.')).collect()
 }
 
+fn visible_folders(parent: &str) -> BTreeSet<String> {
+    let parent = root().join(parent);
+    visible_entries(&parent).into_iter().filter(|name| parent.join(name).is_dir()).collect()
+}
+
 #[test]
 fn the_root_folder_has_only_known_entries() {
     let allowed = [FOLDERS.as_slice(), &["Cargo.toml", "Cargo.lock", "LICENSE", "README.md", "target"]].concat();
@@ -22,21 +27,29 @@ fn the_root_folder_has_only_known_entries() {
 }
 
 #[test]
-fn the_architectures_picture_shows_the_folders_of_host() {
-    let page = read(&root().join("host/docs/internals/architecture.md"));
+fn the_map_of_host_shows_its_folders() {
+    let page = read(&root().join("host/README.md"));
     let (_, after) = page.split_once("```text\n").unwrap();
     let (picture, _) = after.split_once("```").unwrap();
     let words = picture.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '/');
     // A name may stand in the border of a box.
     let folders = words.filter_map(|word| word.trim_matches('-').strip_suffix('/'));
     let shown: BTreeSet<String> = folders.filter(|name| !["", "host"].contains(name)).map(String::from).collect();
-    assert_eq!(shown, visible_entries(&root().join("host")), "the picture must show each folder of host as `name/`");
+    assert_eq!(shown, visible_folders("host"), "the picture must show each folder of host as `name/`");
+}
+
+#[test]
+fn the_map_of_tests_names_their_folders() {
+    let page = read(&root().join("tests/README.md"));
+    for name in visible_folders("tests").union(&visible_folders("tests/support")).filter(|name| *name != "src") {
+        assert!(page.contains(&format!("[`{name}`]")), "add `{name}` to tests/README.md");
+    }
 }
 
 #[test]
 fn the_architecture_names_every_crate_of_host() {
     let page = read(&root().join("host/docs/internals/architecture.md"));
-    for part in visible_entries(&root().join("host")) {
+    for part in visible_folders("host") {
         let folder = root().join("host").join(&part);
         if folder.join("Cargo.toml").exists() {
             continue;

@@ -8,9 +8,9 @@ use toml::{Table, Value};
 use crate::manifests::{dependencies, manifest, members, table};
 use crate::root;
 
-/// The row of each folder of `host` in the architecture's picture. The top row has the smallest number.
+/// The row of each folder of `host` in the picture of its README. The top row has the smallest number.
 fn rows_of_the_picture() -> BTreeMap<String, usize> {
-    let page = std::fs::read_to_string(root().join("host/docs/internals/architecture.md")).unwrap();
+    let page = std::fs::read_to_string(root().join("host/README.md")).unwrap();
     let picture = page.split("```").nth(1).unwrap();
     let mut rows = BTreeMap::new();
     // A border begins each row of boxes.
@@ -28,9 +28,9 @@ fn layer_of(crate_folder: &str) -> Option<&str> {
 
 /// This also holds for the dependencies of tests and build scripts.
 #[test]
-fn folders_import_only_lower_rows_of_the_architectures_picture() {
+fn folders_import_only_lower_rows_of_the_picture() {
     let rows = rows_of_the_picture();
-    let row_of = |layer: &str| *rows.get(layer).unwrap_or_else(|| panic!("architecture.md has no box for {layer}/"));
+    let row_of = |layer: &str| *rows.get(layer).unwrap_or_else(|| panic!("host/README.md has no box for {layer}/"));
     let workspace = manifest(&root().join("Cargo.toml"));
     let shared = &workspace["workspace"]["dependencies"];
     for (folder, manifest) in members() {
@@ -40,7 +40,7 @@ fn folders_import_only_lower_rows_of_the_architectures_picture() {
             let Some(used) = shared[&name].get("path").and_then(Value::as_str).and_then(layer_of) else { continue };
             assert!(
                 used == layer || row_of(used) > row,
-                "{folder} may not import {name}: {used}/ is not below {layer}/ in the picture of architecture.md"
+                "{folder} may not import {name}: {used}/ is not below {layer}/ in the picture of host/README.md"
             );
         }
     }

@@ -10,7 +10,7 @@ use crate::command_client::with_client;
 use crate::openapi::api_description;
 use crate::rig::{Rig, column, id};
 
-/// Only a validator could fill it. `pingward-node` reads it from 0 on.
+/// Only a validator could fill it. `tests/nodes` reads it from 0 on.
 const EMPTY_HERE: &str = "/v1/records";
 
 /// The lists whose sorted pages can lose rows, each with the field of its items. Commands read them by key.
