@@ -15,6 +15,9 @@ use crate::policies::etag;
 use crate::response::{ChangeResponse, Freshness};
 
 /// Proposes an operator's decision, if all supers know the operation.
+///
+/// The request's headers select the command. `by.key` is its `Idempotency-Key`, with which a repeat gets the first
+/// reply. `tag` is from `If-Match`, with which the kernel refuses the change if the resource has changed.
 pub async fn propose_operation(
     app: &App,
     by: ChangeAuthor,
@@ -31,16 +34,17 @@ pub async fn propose_operation(
     let is_about_policies = operation.slot().is_some();
     let operate = by.decide(operation.clone(), reason, group.now_ms());
 
-    let mut _exclusive = None;
+    // Other requests with the same key wait until this function returns.
+    let mut _key_guard = None;
     let command = match (by.key, tag) {
         (Some(key), tag) => {
             require_key_support(app).await?;
-            _exclusive = Some(app.caches.in_flight.enter(key).await);
+            _key_guard = Some(app.caches.in_flight.enter(key).await);
 
             let request = by.request.unwrap_or_else(|| request_digest(&operate.operation, &operate.reason));
             let first = app.answer_from_state(move |state| state.first_reply(&key, request).ok().flatten()).await?;
             if let Some(first) = first {
-                compare_terms(app, &first, operation).await?;
+                check_repeat_by_name(app, &first, operation).await?;
                 by.repeat.set();
                 return Ok(first);
             }
@@ -58,14 +62,15 @@ pub async fn propose_operation(
         reply => reply?,
     };
 
-    if compare_terms(app, &reply, operation).await? {
+    if check_repeat_by_name(app, &reply, operation).await? {
         by.repeat.set();
     }
     Ok(reply)
 }
 
-/// Whether an operation had no effect because it repeats an earlier one by name. Fails if that one had other terms.
-async fn compare_terms(app: &App, reply: &Reply, operation: Operation) -> Result<bool, Problem> {
+/// Whether an operation had no effect because an earlier one has created the same payout, operator or join token.
+/// Fails if the earlier one had other terms, such as another minimum for the payout.
+async fn check_repeat_by_name(app: &App, reply: &Reply, operation: Operation) -> Result<bool, Problem> {
     if !matches!(reply, Reply::Changed { count: 0 } | Reply::Payout { is_new: false, .. }) {
         return Ok(false);
     }
@@ -77,6 +82,7 @@ pub fn settled_at_request(state: &Cluster, key: Option<Digest>) -> Option<RoundI
     key.and_then(|key| state.answered_request(&key)).map(|answered| answered.settled)
 }
 
+/// Proposes an operation that takes effect at once, and answers 200 with the number of changes.
 pub async fn apply_change(
     app: &App,
     by: ChangeAuthor,
@@ -88,6 +94,7 @@ pub async fn apply_change(
     Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))
 }
 
+/// Proposes an operation that takes effect in a later round, and answers 202 with that round.
 pub async fn schedule_change(
     app: &App,
     by: ChangeAuthor,

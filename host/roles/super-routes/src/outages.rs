@@ -56,14 +56,15 @@ pub async fn outages(
     let freshness = app.await_freshness(query.level()).await?;
 
     let owner = caller.only_about(&app);
-    let mut node = query.node.map(NodeFilter::NameOrDigits);
-    // Errors would tell a key which other nodes a private network has.
-    if owner.is_none()
-        && let Some(NodeFilter::NameOrDigits(text)) = &node
-    {
-        let key = find_node(&app, Origin::Query("node"), text).await?;
-        node = Some(NodeFilter::Key(app.peek(move |state| current_key(&key, state)).await??));
-    }
+    let node = match query.node {
+        None => None,
+        // This client may see only its own nodes. The errors of a lookup would reveal which other nodes exist.
+        Some(text) if owner.is_some() => Some(NodeFilter::NameOrDigits(text)),
+        Some(text) => {
+            let key = find_node(&app, Origin::Query("node"), &text).await?;
+            Some(NodeFilter::Key(app.peek(move |state| current_key(&key, state)).await??))
+        }
+    };
 
     let filter = MemberFilter { owner, node, labels: query.label, list: query.list };
     let reader = select_members(&app, freshness, filter).await?;
@@ -131,6 +132,7 @@ async fn select_members(app: &App, freshness: Freshness, filter: MemberFilter) -
     Ok(selected.await?.body)
 }
 
+/// The key that a member has at present, given any of its keys.
 fn current_key(key: &NodeId, state: &Cluster) -> Result<NodeId, Problem> {
     let node = state.latest_key(key);
     if state.members.contains_key(&node) { Ok(node) } else { Err(no_member(&node, state)) }

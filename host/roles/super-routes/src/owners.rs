@@ -30,9 +30,9 @@ pub async fn submit(app: &App, request: Request, kind: PayloadKind) -> Result<No
 
     // A request that changes nothing is answered from the state, so that clients cannot fill the log.
     let freshness = app.await_linearizable().await?;
-    let new = app.read(freshness, move |state| check_request(request, state)).await?.body?;
-    let is_repeat = new.is_none();
-    if let Some(request) = new {
+    let to_propose = app.read(freshness, move |state| check_request(request, state)).await?.body?;
+    let is_repeat = to_propose.is_none();
+    if let Some(request) = to_propose {
         app.part.group.propose(Command::Owner(request)).await??;
     }
 
@@ -45,11 +45,11 @@ fn check_request(request: Box<OwnerRequest>, state: &Cluster) -> Result<Option<B
     match state.check_owner_request(&request) {
         Ok(Some(_)) => Ok(Some(request)),
         Ok(None) => Ok(None),
-        Err(rejection) => Err(explain(rejection, &request, state)),
+        Err(rejection) => Err(explain_rejection(rejection, &request, state)),
     }
 }
 
-fn explain(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Problem {
+fn explain_rejection(rejection: Rejection, request: &OwnerRequest, state: &Cluster) -> Problem {
     let problem = Problem::of_signed(rejection, request.expires_ms);
     if problem.code == Code::UnknownNode {
         no_member(&request.node, state)
@@ -138,7 +138,8 @@ async fn change_ownership(
 }
 
 fn describe_ownership(node: &NodeId, member: &Member, state: &Cluster, is_about_address: bool) -> Ownership {
-    // An earlier owner can repeat the request with which it gave the node away.
+    // A hidden address is shown only in the answer to the request that sets it. Otherwise an earlier owner could read
+    // the new owner's address, by repeating the request with which it gave the node away.
     let is_visible = is_about_address || !state.hides_payout_addresses();
     let payout_address = member.payout_address().map(|address| address.shown(is_visible));
     Ownership { payout_address, ..Ownership::of(node, member, state) }

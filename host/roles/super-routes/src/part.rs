@@ -1,4 +1,5 @@
-//! What a super adds to the routes of all roles.
+//! Connects a super to the REST server that all roles share. Through [`RoleApi`], the server gets the super's own
+//! routes, and the super's data for common routes such as the status and the metrics.
 
 use std::any::Any;
 use std::sync::{Arc, LazyLock};
@@ -138,7 +139,7 @@ impl RoleApi for SuperApi {
         Some(self.part.as_ref())
     }
 
-    /// A super serves every route except the one that submits a record.
+    /// The error for a route of another role. A super lacks only the route that submits a record.
     fn refusal(&self, _: Role, _: &str) -> Problem {
         Problem::of(Code::AskANode)
     }

@@ -1,4 +1,4 @@
-//! Parameters in the path of a request.
+//! Parameters in the path of a request. A node can be given by its key, the first digits of its key, or its name.
 
 use std::str::FromStr;
 
@@ -23,26 +23,32 @@ impl<T: PathValue> FromRequestParts<App> for PathParam<T> {
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let text = Path::<String>::from_request_parts(parts, app).await;
         let Path(text) = text.map_err(|error| Problem::new(Code::BadPath, error.body_text()))?;
+        let is_read = parts.method.is_safe();
 
+        // In a private network, a key token may read only about its own nodes, so the search covers only those.
         if T::NAMES_KEY
-            && parts.method.is_safe()
+            && is_read
             && !app.context.public_reads
             && let Some(own) = OwnNodes::of_reader(app, Caller::from_request_parts(parts, app).await?).await?
         {
             return T::read(&own.find(&text)?.to_string()).map(Self);
         }
 
-        // After a removal, the first digits or the name would no longer be found, and its repetition would not get the first answer.
-        if !parts.method.is_safe() && parts.headers.contains_key(idempotency::HEADER) {
-            return T::read(&text).map(Self).map_err(|problem| {
-                match problem.code == Code::BadPath && text.len() < 64 {
-                    true => problem.hint("with an Idempotency-Key, the path must have all 64 digits"),
-                    false => problem,
-                }
-            });
+        // A change that may be repeated needs the full key. If the change removes the node, a repeat could not find it
+        // by its name or first digits, and would not get the first answer.
+        if !is_read && parts.headers.contains_key(idempotency::HEADER) {
+            return T::read(&text).map(Self).map_err(|problem| hint_at_full_key(problem, &text));
         }
 
         T::find(&text, app).await.map(Self)
+    }
+}
+
+fn hint_at_full_key(problem: Problem, text: &str) -> Problem {
+    if problem.code == Code::BadPath && text.len() < 64 {
+        problem.hint("with an Idempotency-Key, the path must have all 64 digits")
+    } else {
+        problem
     }
 }
 

@@ -1,7 +1,8 @@
 //! Changes whose operation a super computes from the request and the state: a sync, a table of labels, and the
 //! return of a payout.
 //!
-//! A repeat finds another state, and would give another operation. So it is recognised by the request itself.
+//! A repeated request finds a changed state, and would give another operation. So a repeat is recognised by the digest
+//! of the request, and not by that of its operation.
 
 use api::problem::{Code, Problem};
 use kernel::{Digest, Feature, Operation, Rejection, Reply, State};
@@ -11,6 +12,7 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::propose_operation;
 
+/// The author and the reason of a planned change, which apply to each of its operations.
 pub struct PlannedChange {
     by: ChangeAuthor,
     reason: String,
@@ -28,7 +30,8 @@ impl PlannedChange {
         request: impl Serialize + Send + 'static,
     ) -> Result<Self, Problem> {
         let is_whole = app.has(Feature::AtomicPlans).await?;
-        // A key stands for one command. Parts need none, because a repeat plans only what is left.
+        // An idempotency key stands for one command, so a dry run and a change in parts drop it. Parts are safe to
+        // repeat without a key, because the new plan has only the parts that are left.
         let mut by = ChangeAuthor { key: by.key.filter(|_| is_whole && !dry_run), ..by };
         if by.key.is_some() {
             let digest = app.capacity.lists.run(app.capacity_timeout(), move || json_digest(&request)).await?;

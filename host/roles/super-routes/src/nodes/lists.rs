@@ -1,4 +1,7 @@
 //! Lists of members without a follower: their sync, and the first owner of such a member.
+//!
+//! A sync makes a list equal to the rows of a request. This super plans it from a copy of the state, and proposes the
+//! planned operations. If the list changes in between, the kernel refuses them, and this super plans again.
 
 use std::sync::Arc;
 
@@ -27,7 +30,7 @@ use crate::response::{ChangeResponse, ReadResponse};
 const LIST_BYTES: usize = 32 << 20;
 /// How often a sync is planned, if other changes of its list reach the log first.
 const ATTEMPTS: usize = 3;
-/// Shorter rounds are more than the owner of a server expects from a check, ms.
+/// With shorter rounds, a sync warns that other people's servers get more requests than their owners expect.
 const POLITE_INTERVAL_MS: u64 = 60_000;
 
 /// Returns the lists, each with the number of its members.
@@ -69,7 +72,7 @@ pub async fn sync_list(
             Err(problem) => return Err(problem),
             // The first request with this key was still in flight, and had another plan.
             Ok(Some(Reply::Synced(first))) if first.digest.to_string() != planned.preview_digest => {
-                sync.repeated(&first, planned)
+                sync.repeated_answer(&first, planned)
             }
             Ok(_) => planned,
         };
@@ -87,8 +90,8 @@ struct SyncRequest {
 }
 
 impl SyncRequest {
-    /// The answer, and the operations that make it true. What is tested here also holds in the log, because `apply` refuses
-    /// a plan whose list has changed.
+    /// Returns the answer, and the operations to propose: none for a dry run or a repeat. The checks need no lock,
+    /// because the kernel refuses a plan whose list has changed.
     fn plan(&self, state: &Cluster) -> Result<(ListSynced, Vec<Operation>), Problem> {
         let Self { list, body, change } = self;
         state.check_reason(&body.reason)?;
@@ -98,13 +101,14 @@ impl SyncRequest {
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
             // The sync was applied, even if the cluster has no capacity for it any more.
             let planned = plan.as_ref().map(|plan| ListSynced::of(state, plan)).unwrap_or_default();
-            return Ok((self.repeated(&first, planned), Vec::new()));
+            return Ok((self.repeated_answer(&first, planned), Vec::new()));
         }
 
         let plan = plan?;
         let answer =
             ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(state, &plan) };
-        if !plan.changes.is_empty() && body.preview_digest.as_ref().is_some_and(|it| *it != answer.preview_digest) {
+        let differs_from_preview = body.preview_digest.as_ref().is_some_and(|seen| *seen != answer.preview_digest);
+        if differs_from_preview && !plan.changes.is_empty() {
             let effect = if change.is_whole {
                 "this sync was not applied"
             } else {
@@ -125,7 +129,7 @@ impl SyncRequest {
     }
 
     /// The state stores only the numbers of the first answer, so the skipped rows come from a new plan.
-    fn repeated(&self, first: &SyncSummary, planned: ListSynced) -> ListSynced {
+    fn repeated_answer(&self, first: &SyncSummary, planned: ListSynced) -> ListSynced {
         let ListSynced { skipped, not_updated, .. } = planned;
         ListSynced { repeated: true, skipped, not_updated, ..ListSynced::of_summary(&self.list, first) }
     }

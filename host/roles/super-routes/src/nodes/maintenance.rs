@@ -17,8 +17,8 @@ use crate::conditions::ChangeAuthor;
 use crate::operate::{apply_change, propose_operation, require_members, require_text, unexpected_reply};
 use crate::response::{ChangeResponse, Freshness};
 
-/// The members of the field `node` or `nodes`.
-async fn members(
+/// Finds the nodes that the field `node` or `nodes` names. Fails unless all of them are members.
+async fn find_members(
     app: &App,
     by: &ChangeAuthor,
     node: Option<&str>,
@@ -49,7 +49,7 @@ pub async fn add(
         _ => return Err(Problem::new(Code::BadJson, "name either `end_ms` or `duration_ms`")),
     };
     require_text("reason", &body.reason)?;
-    let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
+    let nodes = find_members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
     let request = WindowRequest { nodes, start_ms: body.start_ms, end };
 
     let added = if body.dry_run {
@@ -89,7 +89,7 @@ pub async fn lift(
     PreviewBody(body): PreviewBody<LiftMaintenanceBody, COMPENSATION_BYTES>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     require_text("reason", &body.reason)?;
-    let nodes = members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
+    let nodes = find_members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;
     let choice = WindowChoice { start_ms: body.start_ms, end_ms: body.end_ms };
     if !body.dry_run {
         return apply_change(&app, by, body.reason, Operation::LiftMaintenance { nodes, choice }).await;

@@ -38,14 +38,14 @@ pub struct Observations {
     /// Whether the client may see addresses.
     pub shows_addresses: bool,
     pub caller: Caller,
-    /// The key whose nodes alone the client may see.
+    /// Set if the client may see only the nodes of this key.
     pub only_about: Option<NodeId>,
     /// The checks of the last settled round.
     pub checked: Option<Arc<CheckedRound>>,
     pub warnings: Arc<EarlyWarnings>,
     /// What all supers know about members' connections.
     pub shared: SharedFacts,
-    /// The members that this super refuses. They can be more than it shares.
+    /// All members that this super refuses. `shared` may have only some of them.
     pub refused: RefusedMembers,
 }
 
@@ -74,9 +74,9 @@ impl Observations {
         })
     }
 
-    /// All known nodes that are not followers.
+    /// The supers, validators and bootstrap nodes that this super knows, unless they are also members.
     pub fn others<'a>(&'a self, state: &'a Cluster) -> BTreeMap<NodeId, OtherNode<'a>> {
-        // A node announces its role itself, so it comes first, and what the cluster knows replaces it.
+        // Later entries replace earlier ones. Announcements come first, because a node can announce any role.
         let mut others = BTreeMap::new();
         for (node, info) in &self.announced {
             if info.role == Role::Bootstrap.name() {
@@ -106,13 +106,11 @@ impl Observations {
     /// What this super observes of one node.
     pub fn of_node(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
         let stream = self.streams.get(node);
-        let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
-        let other_seats = others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0));
         let is_bootstrap = self.announced.get(node).is_some_and(|info| info.role == Role::Bootstrap.name());
 
         NodeObservation {
             connected: stream.is_some() || *node == self.own_key || self.reachable.contains(node) || is_bootstrap,
-            other_seats,
+            other_seats: self.other_seat_bits(state),
             last_pong_ms: stream.as_ref().and_then(|stream| stream.last_pong_ms),
             rtt_us: stream.as_ref().and_then(|stream| stream.rtt_us),
             now_ms: self.now_ms,
@@ -124,10 +122,16 @@ impl Observations {
         }
     }
 
-    /// Like [`Self::of_node`], with the member's checks, its place in the pool and its warnings. Filters and orders do not
-    /// need these.
+    /// The seats of the other supers, one bit each.
+    fn other_seat_bits(&self, state: &Cluster) -> u8 {
+        let others = state.meta.seats.iter().filter(|row| row.holder.node != self.own_key);
+        others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0))
+    }
+
+    /// Like [`Self::of_node`], with the member's checks, its place in the pool and its warnings. Filters and orders
+    /// do not need these.
     pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
-        // A bulletin can be older than the round in which the member has found a place.
+        // A refusal that the supers have shared can be out of date, so it applies only until the member answers.
         let is_silent = state.members.get(node).is_some_and(|member| !member.has_answered());
         let refusal = self.shared.refusal(node).filter(|_| is_silent).or_else(|| self.refused.refusal(node, state));
 

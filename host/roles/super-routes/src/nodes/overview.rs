@@ -1,4 +1,5 @@
-//! The nodes on the first page. Every visitor reads this, so the answer stays small in a network of any size.
+//! The nodes on the first web page. Every visitor reads this, so the answer stays small in a network of any
+//! size: a [`Tally`] counts all members but stores only the first few, which are then described in full.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -135,6 +136,7 @@ pub(super) struct Tally {
     /// The first members that are not up.
     not_up: BTreeSet<ByLastServed>,
     not_up_total: u64,
+    /// The first members that serve and get no traffic.
     idle: BTreeSet<ByName>,
     idle_total: u64,
     groups: GroupTallies,
@@ -152,6 +154,7 @@ impl Tally {
         not_up.chain(idle)
     }
 
+    /// The members that are neither failing nor idle; `None` if the network is too large to name them.
     fn describe_others(&self, observations: &Observations, state: &Cluster) -> Option<Vec<UntroubledNode>> {
         if self.total > MAX_NODES {
             return None;
@@ -205,6 +208,7 @@ impl Tally {
         let troubled_groups_total = troubled_groups.len() as u64;
         troubled_groups.truncate(MAX_TROUBLED_GROUPS);
 
+        // The members without the label come last.
         groups.sort_by_key(|group| group.value.is_none());
         let groups_total = groups.len() as u64;
         groups.truncate(MAX_GROUPS);
@@ -244,6 +248,7 @@ fn describe_idle(node: &NodeId, observations: &Observations, state: &Cluster) ->
     let member = state.members.get(node)?;
     let checks = observations.with_service(node, state).checks;
 
+    // The member gets traffic again when both its penalty and its wait for the pool are over.
     let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
     let until = excluded_until.max(state.pool_return_round(member)).filter(|round| *round > state.meta.settled);
 
@@ -275,7 +280,7 @@ fn troubled_groups(groups: &[NodeGroup]) -> Vec<NodeGroup> {
 
 fn is_troubled(group: &NodeGroup) -> bool {
     let is_unhealthy = matches!(group.health, HealthState::Degraded | HealthState::Down);
-    // A repaired group is healthy unless checks are enforced, although its nodes are still banned.
+    // Health alone is not enough: unless checks are enforced, a repaired group is healthy while its nodes are banned.
     let is_mostly_idle = 2 * group.idle > group.conditions.up;
     group.value.is_some() && group.troubled() > 1 && (is_unhealthy || is_mostly_idle)
 }

@@ -1,4 +1,13 @@
 //! The pool of checked endpoints, for load balancers and service discovery.
+//!
+//! Clients poll the pool often, so it is cached at two levels:
+//!
+//! 1. [`PoolCache`] has a [`PoolSnapshot`] of the members, and replaces it only when the pool changes.
+//! 2. Each snapshot has the responses that were rendered from it, by format and filter. A response is valid until its
+//!    *head* changes. The head is a [`PoolView`] without entries: it has the round, and says whether the pool is stale.
+//!
+//! A stale pool is called `old` in the API. The cause lies either with the whole cluster, for example if all checks
+//! failed, or with this super alone: see [`own_trouble`].
 
 mod members;
 
@@ -55,12 +64,12 @@ impl PoolCache {
         }
 
         let members = Members::of(state);
-        let old = OldPoolView::of(state);
+        let old_in_cluster = OldPoolView::of(state);
         // Most commands do not change the pool, and then its responses stay valid.
-        let snapshot = if members == cached.snapshot.members && old == cached.snapshot.old {
+        let snapshot = if members == cached.snapshot.members && old_in_cluster == cached.snapshot.old_in_cluster {
             Arc::clone(&cached.snapshot)
         } else {
-            Arc::new(PoolSnapshot { members, old, responses: Mutex::default() })
+            Arc::new(PoolSnapshot { members, old_in_cluster, responses: Mutex::default() })
         };
 
         *RwLockUpgradableReadGuard::upgrade(cached) =
@@ -80,7 +89,7 @@ impl PoolCache {
 pub struct PoolSnapshot {
     members: Members,
     /// Set if the pool is old on all supers.
-    old: Option<OldPoolView>,
+    old_in_cluster: Option<OldPoolView>,
     /// The responses that clients have asked for in the latest round.
     responses: Mutex<BTreeMap<Selection, Arc<Response>>>,
 }
@@ -127,11 +136,9 @@ impl PoolSnapshot {
         let is_useful = !selection.is_filtered() || !entries.is_empty() || !candidates.is_empty();
 
         let scope = Some(self.members.scope(&selection.filter));
-        // JSON also has the round, which the tag must not cover.
-        let of_json = (selection.format == PoolFormat::Json).then(|| digest(&(&scope, &entries, &candidates)));
-        let body = render(selection.format, PoolView { scope, entries, candidates: Some(candidates), ..head.clone() });
-        let content = of_json.unwrap_or_else(|| Digest::of(&body.bytes));
-        let tag = digest(&(selection.format, head.state, &head.old, &head.transport, content.to_string())).into();
+        let view = PoolView { scope, entries, candidates: Some(candidates), ..head.clone() };
+        let (body, content) = render_with_digest(selection.format, view);
+        let tag = etag(selection.format, &head, content);
 
         let response = Arc::new(Response { head, tag, body });
         if is_useful {
@@ -140,19 +147,39 @@ impl PoolSnapshot {
         response
     }
 
+    /// Drops the responses with another head, and stores this one. The limits apply only if it has a filter.
     fn store(&self, selection: Selection, response: &Arc<Response>) {
         let mut responses = self.responses.lock();
         responses.retain(|_, stored| stored.head == response.head);
 
         let filtered = responses.iter().filter(|(selection, _)| selection.is_filtered());
-        let bytes: usize = filtered.map(|(_, stored)| stored.body.bytes.len()).sum();
-        if !selection.is_filtered() || (responses.len() < FILTERED_RESPONSES && bytes < FILTERED_BYTES) {
+        let filtered_bytes: usize = filtered.map(|(_, stored)| stored.body.bytes.len()).sum();
+        let is_below_limits = responses.len() < FILTERED_RESPONSES && filtered_bytes < FILTERED_BYTES;
+        if is_below_limits || !selection.is_filtered() {
             responses.insert(selection, Arc::clone(response));
         }
     }
 }
 
-fn digest(value: &impl Serialize) -> Digest {
+/// Returns the body, and a digest of the members in it.
+fn render_with_digest(format: PoolFormat, view: PoolView) -> (Rendered, Digest) {
+    if format == PoolFormat::Json {
+        // This body also has the round, which the digest must not cover.
+        let content = json_digest(&(&view.scope, &view.entries, &view.candidates));
+        return (render(format, view), content);
+    }
+
+    let body = render(format, view);
+    let content = Digest::of(&body.bytes);
+    (body, content)
+}
+
+/// The tag leaves out the round, so that a client gets 304 for as long as the pool stays the same.
+fn etag(format: PoolFormat, head: &PoolView, content: Digest) -> Tag {
+    json_digest(&(format, head.state, &head.old, &head.transport, content.to_string())).into()
+}
+
+fn json_digest(value: &impl Serialize) -> Digest {
     Digest::of(&Rendered::json(value).bytes)
 }
 
@@ -256,9 +283,10 @@ pub async fn pool(
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let (has_leader, now_ms) = leader_and_time(&app.part);
 
+    // A stored response is sent at once. Anything else can block, and so runs on another thread.
     let stored = app.part.group.try_read(|state| {
         let snapshot = app.caches.pool.stored(state)?;
-        let head = without_entries(state, &snapshot, has_leader, now_ms);
+        let head = read_head(state, &snapshot, has_leader, now_ms);
         Some((state.meta.applied, snapshot.stored_response(&selection, &head)?))
     });
     let (applied, response) = match stored.ok().flatten() {
@@ -287,7 +315,7 @@ fn read_response(
 ) -> (LogIndex, Arc<Response>) {
     let (applied, snapshot, head) = part.group.read(|state| {
         let snapshot = pool.of(state);
-        let head = without_entries(state, &snapshot, has_leader, now_ms);
+        let head = read_head(state, &snapshot, has_leader, now_ms);
         (state.meta.applied, snapshot, head)
     });
 
@@ -316,23 +344,25 @@ pub(crate) fn own_trouble(state: &Cluster, has_leader: bool, now_ms: u64) -> Opt
     }
 }
 
-fn without_entries(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
+/// The fields of a response that depend on neither its format nor its filter.
+fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64) -> PoolView {
     let meta = &state.meta;
     let settled_ms = nonzero_round(meta.settled).map(|_| meta.settled_ms);
-    let is_on = state.check_mode() != CheckMode::Off;
-    let trouble = if is_on || !has_leader { own_trouble(state, has_leader, now_ms) } else { None };
+    let checks_are_on = state.check_mode() != CheckMode::Off;
 
-    let shared = pool.old.clone();
-    let (since, since_ms) = match &shared {
-        Some(old) => (RoundId(old.since_round), old.since_ms),
-        None => (meta.settled, meta.settled_ms),
+    // Late rounds matter only while checks are on. A missing leader always matters.
+    let own_reason = if checks_are_on || !has_leader { own_trouble(state, has_leader, now_ms) } else { None };
+    let old = match (own_reason, &pool.old_in_cluster) {
+        (None, old_in_cluster) => old_in_cluster.clone(),
+        // This super's reason replaces that of the cluster, but the pool is no younger for it.
+        (Some(reason), Some(old)) => Some(OldPoolView::new(RoundId(old.since_round), old.since_ms, reason)),
+        (Some(reason), None) => Some(OldPoolView::new(meta.settled, meta.settled_ms, reason)),
     };
-    let old = trouble.map(|reason| OldPoolView::new(since, since_ms, reason)).or(shared);
 
     PoolView {
         state: match old {
             Some(_) => PoolState::Stale,
-            None if is_on => PoolState::Current,
+            None if checks_are_on => PoolState::Current,
             None => PoolState::Off,
         },
         old,
@@ -361,7 +391,8 @@ fn render(format: PoolFormat, view: PoolView) -> Rendered {
     }
 }
 
-/// The mirror list. A super never resolves a name that a follower declares, so it cannot send visitors there.
+/// The mirror list. It leaves out servers under a name that only their follower declares: supers never resolve such a
+/// name, so they do not know where it would send visitors.
 fn urls(pool: &PoolView) -> String {
     let servers: Vec<_> = pool.entries.iter().filter_map(|entry| Server::parse(entry, check_transport(pool))).collect();
     let (unchecked, checked): (Vec<&Server>, Vec<&Server>) =
@@ -390,7 +421,7 @@ mod tests {
         let mut state = TestCluster::new(Settings::default(), 1).state;
         state.meta.settings.set_unchecked("checks.mode", "observe").unwrap();
         let pool = PoolSnapshot::default();
-        let after = |ms: u64, has_leader| without_entries(&state, &pool, has_leader, state.meta.settled_ms + ms).state;
+        let after = |ms: u64, has_leader| read_head(&state, &pool, has_leader, state.meta.settled_ms + ms).state;
         assert_eq!(after(35_000, true), PoolState::Current);
         assert_eq!([after(35_001, true), after(0, false)], [PoolState::Stale; 2]);
     }
@@ -399,7 +430,7 @@ mod tests {
     fn filters_fill_the_cache_only_up_to_its_limit_and_for_one_round() {
         let state = TestCluster::new(Settings::default(), 1).state;
         let pool = PoolSnapshot::default();
-        let head = without_entries(&state, &pool, true, 0);
+        let head = read_head(&state, &pool, true, 0);
         let of_class =
             |class| Selection { filter: Filter { class: Some(class), ..Filter::default() }, ..Selection::default() };
 

@@ -1,4 +1,4 @@
-//! The follower queue.
+//! The follower queue, in pages. [`super::queue_order`] stores the order that all pages of one client use.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ use crate::App;
 use crate::nodes::observations::version_mismatch;
 use crate::response::ReadResponse;
 
+/// Counts the members whose protocol version is not accepted, which can explain an empty queue.
 fn outdated_members(state: &Cluster) -> Option<Outdated> {
     let mut excluded = state.members.values().filter_map(|member| version_mismatch(state, member));
     let accept_versions = excluded.next()?;
@@ -88,7 +89,8 @@ fn page(
     let queue = OrderedQueue::new(state, order);
     let total = queue.nodes.len();
 
-    let (range, has_others) = match seek {
+    // `has_skipped` says whether the cursor leaves out a part of the queue, to which the page must then link.
+    let (range, has_skipped) = match seek {
         None => (0..total, false),
         Some(Seek::After(QueueCursor { node, .. })) => {
             let start = queue.count_before(&node) + usize::from(is_queued(state, &node));
@@ -102,7 +104,7 @@ fn page(
 
     let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
     let nodes = direction.take(range.filter_map(|at| Some((at, **queue.nodes.get(at)?))), limit + 1);
-    let page = Page::new(nodes, limit, direction, has_others, |(_, node)| QueueCursor { round, node: *node });
+    let page = Page::new(nodes, limit, direction, has_skipped, |(_, node)| QueueCursor { round, node: *node });
 
     let mut entries = Vec::new();
     for (at, node) in &page.items {
@@ -123,8 +125,11 @@ fn page(
 /// The current queue in the order of one round. Members that joined since then come last, sorted by key.
 struct OrderedQueue<'a> {
     state: &'a Cluster,
+    /// The queue of that round, including members that have left since.
     order: &'a [NodeId],
+    /// The same keys as a set.
     in_order: BTreeSet<&'a NodeId>,
+    /// The members that are queued at present.
     nodes: Vec<&'a NodeId>,
 }
 
@@ -140,6 +145,7 @@ impl<'a> OrderedQueue<'a> {
     fn count_before(&self, node: &NodeId) -> usize {
         match self.order.iter().position(|other| other == node) {
             Some(at) => self.order.iter().take(at).filter(|other| is_queued(self.state, other)).count(),
+            // The node joined later, so it follows all members of the order, and the newcomers with lower keys.
             None => self.nodes.iter().filter(|other| self.in_order.contains(**other) || **other < node).count(),
         }
     }

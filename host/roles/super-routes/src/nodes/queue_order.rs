@@ -27,7 +27,7 @@ impl QueueOrders {
         let mut orders = self.lock();
         orders.insert(round, Arc::clone(order));
         let mut keys: usize = orders.values().map(|order| order.len()).sum();
-        // The newest order stays, whatever its size, because the super stores it anyway.
+        // The newest order stays, whatever its size, because the super has it in memory anyway.
         while orders.len() > MAX_ORDERS || (keys > MAX_KEYS && orders.len() > 1) {
             keys -= orders.pop_first().map_or(0, |(_, order)| order.len());
         }
@@ -39,7 +39,6 @@ impl QueueOrders {
     }
 
     fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<RoundId, Arc<[NodeId]>>> {
-        // The map is consistent even if a thread panicked.
         self.orders.lock()
     }
 }

@@ -1,4 +1,5 @@
-//! The latest rounds of the nodes on the first page, which draws a strip for each.
+//! The latest rounds of the nodes on the first web page. The page draws a strip for each node, which shows its
+//! condition in each round, and its moves (changes of standing).
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use crate::nodes::overview::Tally;
 use crate::response::{Freshness, ReadResponse, Rendered};
 
 const ROUNDS: usize = 50;
-/// A member can return and be judged in the same round.
+/// A member can move twice in a round: it returns from a penalty, and is then judged again.
 const MAX_MOVES: usize = 2 * ROUNDS;
 
 /// The latest rounds of the members that `/v1/page/nodes` names.
@@ -127,7 +128,7 @@ fn read_strips(store: &Store, members: &[ShownMember]) -> Result<PageRounds, Sto
     Ok(page)
 }
 
-/// The moves that decide a member's standing from the round `first` on.
+/// A member's moves from the round `first` on, and the last one before, which gives its standing at the start.
 fn read_moves(store: &Store, node: NodeId, first: RoundId) -> Result<Vec<StripMove>, StoreError> {
     let moves = store.moves(Some(node), None, MAX_MOVES)?.items;
     let earlier = moves.partition_point(|moved| moved.round < first);

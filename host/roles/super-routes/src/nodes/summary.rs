@@ -36,9 +36,9 @@ pub async fn member_summary(
 #[derive(Clone, Debug)]
 pub(crate) struct Tally {
     summary: MemberSummary,
-    members: MembersByActivity,
+    by_activity: MembersByActivity,
     pool: PoolCache,
-    supers: Box<Health>,
+    supers_health: Box<Health>,
     now_ms: u64,
 }
 
@@ -56,7 +56,7 @@ impl Tally {
         let now_ms = app.part.group.now_ms();
         let pool = app.caches.pool.clone();
 
-        Self { summary, members: MembersByActivity::default(), pool, supers: Box::new(supers), now_ms }
+        Self { summary, by_activity: MembersByActivity::default(), pool, supers_health: Box::new(supers), now_ms }
     }
 
     /// Counts all members at once.
@@ -75,10 +75,10 @@ impl Tally {
         });
 
         // A leader keeps its title for some seconds after it has lost the majority.
-        let has_leader = self.supers.leader.is_some() && self.supers.lost_majority().is_none();
+        let has_leader = self.supers_health.leader.is_some() && self.supers_health.lost_majority().is_none();
         let trouble = own_trouble(state, has_leader, self.now_ms);
-        let health =
-            NetworkHealth::of(&self.members, pool, trouble, state.meta.suspect, &stoppages(state, &self.supers));
+        let stoppages = stoppages(state, &self.supers_health);
+        let health = NetworkHealth::of(&self.by_activity, pool, trouble, state.meta.suspect, &stoppages);
 
         MemberSummary {
             text: self.summary.states_text(),
@@ -92,11 +92,13 @@ impl Tally {
 }
 
 fn add_member(tally: &mut Tally, node: &NodeId, member: &Member, state: &Cluster) {
-    let Tally { summary, members, .. } = tally;
-    members.add(node, member, state);
+    let Tally { summary, by_activity, .. } = tally;
+    by_activity.add(node, member, state);
     *summary.states.entry(NodeState::counted(node, member, state)).or_default() += 1;
 
-    if let Some(count) = summary.shown_standings.get_mut(summary.counts.add(node, member, state)) {
+    // Unlike the standing in force, the shown one can also be `retired` or `expelled`.
+    let shown_standing = summary.counts.add(node, member, state);
+    if let Some(count) = summary.shown_standings.get_mut(shown_standing) {
         *count += 1;
     }
     if let Some(count) = summary.standings.get_mut(member.standing_in_force(state.meta.settled).name()) {

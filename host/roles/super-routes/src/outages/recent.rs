@@ -11,6 +11,7 @@ use store::{Store, StoreError};
 use supernode::outages::{OutageReader, view};
 
 const RECENT_MS: u64 = 24 * 3_600_000;
+/// The most stored outages that are read for one answer.
 const MAX_ENDED: usize = 20_000;
 const MAX_GROUPS: usize = 10;
 const MAX_CAUSES: usize = 3;
@@ -39,9 +40,13 @@ impl Recent {
         let now_ms = reader.now_ms;
         let period = Period { from_ms: now_ms.saturating_sub(RECENT_MS), ..Period::ALL };
         let page = reader.page(store, period, None, MAX_ENDED + reader.unstored_count())?;
-        let since_ms = page.previous.and(page.items.first()).map_or(period.from_ms, |oldest| oldest.stored_ms);
+        let since_ms = match page.items.first() {
+            // The day has more outages than were read, so the answer covers a shorter time.
+            Some(oldest) if page.previous.is_some() => oldest.stored_ms,
+            _ => period.from_ms,
+        };
 
-        let mut groups = group_news(page.items, period);
+        let mut groups = group_recent(page.items, period);
         let groups_total = groups.len() as u64;
         sort_by_importance(&mut groups, now_ms);
 
@@ -61,8 +66,8 @@ impl Recent {
 }
 
 /// Groups the outages that began together. Maintenance gets groups of its own.
-fn group_news(mut rows: Vec<OutageRow>, period: Period) -> Vec<Vec<OutageRow>> {
-    // Older outages that last are no news. The page names their nodes among those that are not up.
+fn group_recent(mut rows: Vec<OutageRow>, period: Period) -> Vec<Vec<OutageRow>> {
+    // An outage that began before the period and has not ended is left out: the page already lists its node as not up.
     rows.retain(|row| row.outage.until_ms.is_some() || period.contains(row.outage.from_ms));
 
     let (planned, others): (Vec<_>, Vec<_>) =
@@ -70,7 +75,7 @@ fn group_news(mut rows: Vec<OutageRow>, period: Period) -> Vec<Vec<OutageRow>> {
     [others, planned].into_iter().flat_map(|rows| together::group(rows, |row| row.outage.round)).collect()
 }
 
-/// Gives half of the page to the largest groups, and the rest to those that lost the most time.
+/// Puts the largest groups into the first half of the [`MAX_GROUPS`] places, and sorts the rest by their downtime.
 fn sort_by_importance(groups: &mut [Vec<OutageRow>], now_ms: u64) {
     // Ten nodes that were down for long must not hide the hundred that failed for a minute.
     groups.sort_by_cached_key(|rows| Reverse((rows.len(), lost_ms(rows, now_ms))));

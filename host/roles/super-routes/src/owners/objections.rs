@@ -64,6 +64,7 @@ pub async fn answer(
     let by = by.about_members(vec![node]);
     let operation =
         Operation::AnswerObjection { node, accepted: body.accept, reason: body.reason, number: body.number };
+    // The reason is a part of the operation. The kernel replies with the number of the objection in `changed`.
     let ChangeResponse(_, answered) = apply_change(&app, by, String::new(), operation).await?;
     respond_with_objection(&app, node, Some(answered.changed)).await
 }
@@ -113,14 +114,15 @@ pub async fn list(
 
 fn list_by_key(seek: Option<Seek<NodeId>>, limit: usize, open: Option<bool>, state: &Cluster) -> Objections {
     let (by_member, links) = filtered_page_of_map(&state.members, seek, limit, |node, member| {
-        let views: Vec<_> = wanted(member, open).map(|objection| ObjectionView::of(node, objection, state)).collect();
+        let views: Vec<_> =
+            matching_objections(member, open).map(|objection| ObjectionView::of(node, objection, state)).collect();
         if views.is_empty() { None } else { Some(views) }
     });
     Objections { objections: by_member.into_iter().flatten().collect(), total: None, links }
 }
 
 fn add_by_time(page: &mut SortedPage, node: &NodeId, member: &Member, open: Option<bool>) {
-    for objection in wanted(member, open) {
+    for objection in matching_objections(member, open) {
         page.add(node, Some(SortValue::Number(objection.time_ms)));
     }
 }
@@ -132,7 +134,8 @@ fn list_by_time(sorted: SortedPage, open: Option<bool>, state: &Cluster) -> Obje
     let mut objections = Vec::new();
     for SortedPosition { node, value } in &page.items {
         let Some(member) = state.members.get(node) else { continue };
-        for objection in wanted(member, open) {
+        // A member can have several objections. The position's time says which one belongs here.
+        for objection in matching_objections(member, open) {
             if *value == Some(SortValue::Number(objection.time_ms)) {
                 objections.push(ObjectionView::of(node, objection, state));
             }
@@ -142,6 +145,7 @@ fn list_by_time(sorted: SortedPage, open: Option<bool>, state: &Cluster) -> Obje
     Objections { objections, total, links: page_links(&page) }
 }
 
-fn wanted(member: &Member, open: Option<bool>) -> impl Iterator<Item = &Objection> {
+/// `open` is the parameter of [`ObjectionsQuery`]; `None` selects all objections.
+fn matching_objections(member: &Member, open: Option<bool>) -> impl Iterator<Item = &Objection> {
     member.objections().filter(move |objection| open.is_none_or(|open| open == objection.answer.is_none()))
 }

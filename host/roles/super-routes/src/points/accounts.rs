@@ -35,6 +35,7 @@ impl PathValue for AccountOwner {
 
     async fn find(text: &str, app: &App) -> Result<Self, Problem> {
         match Self::read(text) {
+            // The text is not a full key, but it may be a node's name or the first digits of its key.
             Err(problem) => {
                 let key = find_node(app, Origin::Path("the account"), text).await;
                 key.map(Self::Key).map_err(|error| Problem { hint: error.hint.or(problem.hint), ..error })

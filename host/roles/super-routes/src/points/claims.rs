@@ -42,7 +42,7 @@ pub async fn claim(State(app): State<App>, request: Request) -> Result<ChangeRes
     result.map(|paid| ChangeResponse(StatusCode::OK, paid))
 }
 
-/// The result of a claim.
+/// The result of a claim. A repeat can also end in an error, and the metrics must still count it as a repeat.
 struct ClaimOutcome {
     result: Result<Paid, Problem>,
     /// Whether the claim was processed before, so that this request moved no points.
@@ -53,21 +53,22 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
     let part = &app.part;
     let signed = Sequenced::read(app, request, ClaimPayload::KIND).await?;
     let Command::Claim(claim) = signed.command.clone() else { return Err(unexpected_command(&signed.command)) };
+    let Claim { node, digest: own_digest, expires_ms, .. } = claim;
 
     // A claim that changes nothing is answered from the state, so that clients cannot fill the log.
-    let Claim { node, digest: own_digest, expires_ms, .. } = claim;
+    // A repeat gets the digest of the first claim, which differs from its own if it was signed again.
     let asked = Arc::new(claim.clone());
-    let prior =
-        app.answer_from_state(move |state| Some((state.answer_to_claim(&asked)?, state.first_claim_digest(&asked))));
-    let prior = prior.await?;
+    let from_state = app
+        .answer_from_state(move |state| Some((state.answer_to_claim(&asked)?, state.first_claim_digest(&asked))))
+        .await?;
 
-    let repeated = matches!(prior, Some((Ok(_) | Err(Rejection::Overclaim { .. }), _)));
-    let (reply, digest) = match prior {
-        Some(prior) => prior,
+    let repeated = from_state.as_ref().is_some_and(|(reply, _)| was_processed(reply));
+    let (reply, digest) = match from_state {
+        Some(answer) => answer,
         None => (part.group.propose(Command::Claim(claim)).await?, own_digest),
     };
 
-    if matches!(reply, Ok(_) | Err(Rejection::Overclaim { .. })) {
+    if was_processed(&reply) {
         signed.confirm(app, repeated).await?;
     }
 
@@ -88,4 +89,9 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
         }
         Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, expires_ms)), repeated }),
     }
+}
+
+/// Whether the kernel has recorded the claim under its sequence. It also records a claim for more than was earned.
+fn was_processed(reply: &Result<Reply, Rejection>) -> bool {
+    matches!(reply, Ok(_) | Err(Rejection::Overclaim { .. }))
 }

@@ -74,15 +74,16 @@ pub async fn compensate(
 
     let key = body.key;
     let freshness = app.await_linearizable().await?;
+    // The read runs on another thread, so it takes the lines and returns them.
     let keyed = app.read_limited(freshness, &app.capacity.lists, move |state| {
-        let content_key = find_content_key(state, &lines, key.as_deref());
-        (content_key, lines)
+        let key_digest = find_key_digest(state, &lines, key.as_deref());
+        (key_digest, lines)
     });
-    let (content_key, lines) = keyed.await?.body;
+    let (key_digest, lines) = keyed.await?.body;
 
     if body.dry_run {
         let read = app.read_limited(Freshness::LOCAL, &app.capacity.lists, move |state| {
-            compensation_dry_run(state, &lines, content_key)
+            compensation_dry_run(state, &lines, key_digest)
         });
         let preview = read.await?.body;
         return Ok(ChangeResponse(StatusCode::OK, CompensateAnswer::DryRun(preview)));
@@ -90,7 +91,7 @@ pub async fn compensate(
 
     let by = by.about_members(lines.iter().map(|line| line.node).collect());
     let points = lines.iter().fold(Points::ZERO, |sum, line| sum.plus(line.points));
-    let operation = match content_key {
+    let operation = match key_digest {
         Some(key) => Operation::CompensateOnce { key, lines },
         None => Operation::Compensate(lines),
     };
@@ -117,7 +118,8 @@ async fn parse_lines(app: &App, body: &CompensateBody) -> Result<Vec<Compensatio
     Ok(lines)
 }
 
-fn find_content_key(state: &Cluster, lines: &[Compensation], key: Option<&str>) -> Option<Digest> {
+/// The digest of the request's `key`, under which the cluster pays the compensation only once.
+fn find_key_digest(state: &Cluster, lines: &[Compensation], key: Option<&str>) -> Option<Digest> {
     let key = key?;
     // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
     if !state.has(Feature::CompensationKeys) {

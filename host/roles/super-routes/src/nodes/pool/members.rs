@@ -25,7 +25,7 @@ pub struct Filter {
 
 impl Filter {
     /// Tests all conditions but the family, which depends on the checks.
-    fn has(&self, member: &Candidate) -> bool {
+    fn matches(&self, member: &Candidate) -> bool {
         self.class.is_none_or(|class| class == member.class)
             && (self.list.is_none() || self.list == member.list)
             && self.labels.0.iter().all(|filter| member.has_label(filter))
@@ -39,6 +39,7 @@ pub struct Members {
     cluster: String,
     /// In order of key.
     in_pool: Vec<Row>,
+    /// The members that are outside of the pool, and can return to it.
     others: Vec<Candidate>,
 }
 
@@ -73,12 +74,14 @@ impl Members {
         Digest::of(parts.to_string().as_bytes()).to_string()
     }
 
+    /// Returns the matching members as entries of the pool, and as candidates for it. A member of the pool is only a
+    /// candidate if it has no address of the requested family.
     pub fn select(&self, filter: &Filter) -> (Vec<PoolEntryView>, Vec<PoolCandidate>) {
         let mut entries = Vec::new();
         let mut candidates: Vec<_> =
-            self.others.iter().filter(|other| filter.has(other)).map(Candidate::view).collect();
+            self.others.iter().filter(|other| filter.matches(other)).map(Candidate::view).collect();
 
-        for row in self.in_pool.iter().filter(|row| filter.has(&row.member)) {
+        for row in self.in_pool.iter().filter(|row| filter.matches(&row.member)) {
             let ip = row.first_ip(filter.family);
             if filter.family.is_none() || ip.is_some() {
                 entries.push(row.view(ip));
@@ -98,11 +101,12 @@ fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
     is_excluded_by_operator || member.is_drained() || !state.may_return(node, member)
 }
 
-/// Whether the pool of [`Members`] has this node.
+/// Whether clients see this node in the pool: the kernel's pool has it, and nobody has removed it.
 pub(crate) fn is_published(node: &NodeId, state: &State) -> bool {
     state.pool_entry(node).is_some_and(|entry| !is_removed(node, entry.member, state))
 }
 
+/// A member with a service, in the pool or outside of it, with the fields that filters test.
 #[derive(Debug, PartialEq, Eq)]
 struct Candidate {
     node: NodeId,
@@ -110,6 +114,7 @@ struct Candidate {
     list: Option<String>,
     labels: Vec<(String, String)>,
     origin: EndpointOrigin,
+    /// Whether its approved endpoint is so new that the first check may still be to come.
     is_pending: bool,
 }
 
@@ -143,6 +148,7 @@ impl Candidate {
     }
 }
 
+/// A member in the pool, with the endpoint at which it passed its check.
 #[derive(Debug, PartialEq, Eq)]
 struct Row {
     member: Candidate,
