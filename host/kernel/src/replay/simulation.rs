@@ -91,21 +91,25 @@ impl State {
         row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback)
     }
 
-    /// Adds to a real report what supers would have seen of the members whose simulated standing is another one.
+    /// Adds to a real report what supers would have seen of the members whose simulated standing differs.
     pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
             let presence = report.presence(at);
 
-            // If the same suspension is due in reality too, the report shows whether the follower asked.
+            // A live follower asks to return when its suspension is due. The real report shows whether it asked only
+            // if the same suspension is due in reality too.
             if member.asks_to_return(self.meta.settled, presence)
                 && let Some(real_member) = real.members.get(node)
-                && (real_member.hot.excluded_at != member.hot.excluded_at
-                    || !real_member.asks_to_return(self.meta.settled, presence))
             {
-                report.return_requests.set(at);
+                let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
+                    && real_member.asks_to_return(self.meta.settled, presence);
+                if !is_due_too {
+                    report.return_requests.set(at);
+                }
             }
 
-            // Otherwise a milder policy would never judge a dead member that the real one has banned.
+            // No super pings a member that the real policy has banned. If it stays away after that ban, it counts as
+            // down, because a milder policy would otherwise never judge it.
             if presence == Presence::Unknown
                 && real.members.get(node).is_some_and(|other| other.stays_away_after_ban(&real.meta))
                 && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
@@ -170,7 +174,8 @@ impl Member {
 }
 
 impl Report {
-    /// Reorders the report for another queue. Members that are missing from the report are unknown.
+    /// Reorders the report, whose members are in `order`, for `queue`. Both are sorted by key. Members that are missing
+    /// from the report are unknown.
     pub fn reorder(&self, order: &[NodeId], queue: &[NodeId]) -> Self {
         let mut positions = SortedLookup::new(order.iter().zip(0..));
         let old_positions: Vec<Option<usize>> = queue.iter().map(|node| positions.get(node)).collect();

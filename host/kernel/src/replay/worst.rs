@@ -1,4 +1,6 @@
-//! The worst standing in which two runs differ for a member. Its last standing would hide a ban that is over.
+//! The worst standing in which two runs differ for a member.
+//!
+//! A comparison of only the last standings would hide a ban that is over.
 
 use alloc::string::String;
 
@@ -21,14 +23,16 @@ crate::named_enum! {
 pub struct WorstStanding {
     pub standing: Standing,
     pub side: Side,
-    /// In a shadow, the first round in which the sides differed in this way. In a backtest, the round in which it began.
+    /// In a shadow, the first round in which the sides differed in this way. In a backtest, the round in which the
+    /// standing began.
     pub round: RoundId,
-    /// May be empty.
+    /// Why the member got the standing. May be empty.
     pub reason: String,
 }
 
 impl WorstStanding {
-    /// Compares a member's rows after a round, and stores the worse standing in `worst` if that has none as bad.
+    /// Compares a member's standings on both sides after a round. If they differ, the worse one replaces a milder
+    /// `worst`.
     pub(super) fn update(
         worst: &mut Option<Self>,
         round: RoundId,

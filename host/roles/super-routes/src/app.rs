@@ -1,5 +1,8 @@
 //! The state of the routes, and how they read the cluster.
 //!
+//! A route calls `await_freshness`, and then one of the reads: `peek` for one lookup, `read` for some rows,
+//! `read_limited` for many rows, or `history` for the disk.
+//!
 //! The reads pass their closures on as trait objects. Otherwise the code that waits for capacity and locks the state
 //! would be compiled again for each route.
 
@@ -90,6 +93,7 @@ impl App {
         if self.has(feature).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
     }
 
+    /// Whether all supers know a feature.
     pub(crate) async fn has(&self, feature: Feature) -> Result<bool, Problem> {
         let has_feature = move |state: &State| state.has(feature);
         // A feature level never falls, so an old state can confirm it.
@@ -100,14 +104,14 @@ impl App {
 
     /// Asks the state whether a request can be answered without the log. `None` means that it must be proposed.
     ///
-    /// The leader proposes without asking a majority first. Its state is old only if it was just replaced, and `apply`
-    /// checks the request again. An answer is final, so it always comes from a linearizable read.
+    /// An answer is final, so it always comes from a linearizable read. The leader skips that read if its local state
+    /// has no answer: that state is old only if the leader was just replaced, and `apply` checks the request again.
     pub(crate) async fn answer_from_state<T: Send + 'static>(
         &self,
         answer: impl Fn(&State) -> Option<T> + Clone + Send + 'static,
     ) -> Result<Option<T>, Problem> {
-        let leads = self.part.group.leadership().borrow().ready;
-        if leads && self.peek(answer.clone()).await?.is_none() {
+        let is_leader = self.part.group.leadership().borrow().ready;
+        if is_leader && self.peek(answer.clone()).await?.is_none() {
             return Ok(None);
         }
         self.await_linearizable().await?;

@@ -153,6 +153,7 @@ fn summarize_state(state: &kernel::State) -> Agreed {
     }
 }
 
+/// Changes the group, and reports how many failures it tolerates afterwards.
 async fn change_group(
     app: &App,
     by: ChangeAuthor,
@@ -160,14 +161,14 @@ async fn change_group(
     node: NodeId,
     change: ChangeRequest,
 ) -> Result<ChangeResponse<MemberChanged>, Problem> {
-    let leaves = change.change == MembershipChange::Remove(app.part.node);
+    let removes_this_super = change.change == MembershipChange::Remove(app.part.node);
     let replica = match by.key {
         Some(key) => change_once(app, key, &by, change).await?,
         None => change_now(app, &by, change).await?,
     };
 
     // A super that does not lead may still have the voters from before the change.
-    let is_current = !leaves && app.await_linearizable().await.is_ok();
+    let is_current = !removes_this_super && app.await_linearizable().await.is_ok();
     let members = app.part.group.members().ok().filter(|_| is_current);
     let failure_tolerance = members.and_then(|members| failure_tolerance(&members));
 
@@ -184,8 +185,11 @@ fn failure_tolerance(members: &[raft::Member]) -> Option<u64> {
 
 /// Changes the group, unless a request with the same key has changed it already. Returns the replica number.
 ///
-/// The group stores its members outside of the replicated state, so the answer is stored after the change. Its target
-/// is stored before the change. With the target, the leader recognises a repetition whose first answer was lost.
+/// The group stores its members outside of the replicated state, so the change and its answer cannot be stored at once.
+/// There are three steps:
+/// 1. Store the target, which is the number of the replica that the change applies to.
+/// 2. Change the group. By the target, the leader recognises a repetition whose first answer was lost.
+/// 3. Store the answer.
 async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
     require_key_support(app).await?;
     let request = Digest::of(describe_change(&change).as_bytes());
@@ -202,32 +206,39 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
             return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
         }
         by.repeat.set();
-        return stored_replica(&answered.reply);
+        return replica_in(&answered.reply);
     }
 
     let target = match (begun, app.part.group.change_target(&change.change)) {
-        (Some(begun), _) => Some(stored_replica(&begun.reply)?),
+        (Some(begun), _) => Some(replica_in(&begun.reply)?),
         (None, Some(target)) => {
-            let reply = store_replica(app, by, target_key, request, target).await??;
-            Some(stored_replica(&reply)?)
+            let reply = store_replica(app, by, RequestId { key: target_key, request }, target).await??;
+            Some(replica_in(&reply)?)
         }
         (None, None) => None,
     };
     let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
 
     // The change was made. A super that has removed itself can no longer store the answer.
-    if let Err(error) = store_replica(app, by, key, request, replica).await {
+    if let Err(error) = store_replica(app, by, RequestId { key, request }, replica).await {
         tracing::debug!(%error, "the answer to a change of the group is not stored");
     }
     Ok(replica)
 }
 
-/// Stores a replica number in the replicated state, as the answer to `request` under the idempotency key `key`.
+/// What identifies a request when it is repeated.
+struct RequestId {
+    /// Digest of the idempotency key.
+    key: Digest,
+    /// Digest of the request's content.
+    request: Digest,
+}
+
+/// Stores a replica number in the replicated state, as the answer to a request.
 async fn store_replica(
     app: &App,
     by: &ChangeAuthor,
-    key: Digest,
-    request: Digest,
+    RequestId { key, request }: RequestId,
     replica: u64,
 ) -> Result<Result<Reply, Rejection>, GroupError> {
     let group = &app.part.group;
@@ -236,7 +247,8 @@ async fn store_replica(
     group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }))).await
 }
 
-fn stored_replica(reply: &Reply) -> Result<u64, Problem> {
+/// Reads the number that [`store_replica`] has stored.
+fn replica_in(reply: &Reply) -> Result<u64, Problem> {
     let Reply::Changed { count: replica } = reply else { return Err(unexpected_reply(reply)) };
     Ok(*replica)
 }
@@ -251,6 +263,7 @@ fn describe_change(request: &ChangeRequest) -> String {
     format!("{change} {}", request.reason)
 }
 
+/// Sends the change to the leader, with the client's `If-Match` as its condition. Returns the replica number.
 async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
     let group = &app.part.group;
     let current_index = group.members_with_index().ok().map(|(index, _)| index);

@@ -19,6 +19,7 @@ use crate::response::ReadResponse;
 pub struct Tagged<T> {
     read: ReadResponse<T>,
     tag: Option<Tag>,
+    /// The tags that the client has already.
     known: IfNoneMatch,
 }
 
@@ -99,6 +100,7 @@ impl FromRequestParts<App> for IfMatch {
     }
 }
 
+/// The operator who requests a change, with the conditions of the request and what identifies a repeat of it.
 #[derive(Clone, Debug)]
 pub struct ChangeAuthor {
     /// How the operator authenticated.
@@ -111,6 +113,7 @@ pub struct ChangeAuthor {
     pub request: Option<Digest>,
     /// The nodes that must be members.
     pub members: Vec<NodeId>,
+    /// Marks the response if the request turns out to be a repeat.
     pub repeat: RepeatMark,
 }
 
@@ -136,8 +139,8 @@ impl FromRequestParts<App> for ChangeAuthor {
     }
 }
 
-/// Checks that all supers support idempotency keys. Otherwise the request is rejected: without its key, a repetition would have a
-/// second effect.
+/// Checks that all supers support idempotency keys. Otherwise the request is rejected: without its key, a repetition
+/// would have a second effect.
 pub async fn require_key_support(app: &App) -> Result<(), Problem> {
     if app.has(Feature::IdempotencyKeys).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
 }

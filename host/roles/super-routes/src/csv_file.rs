@@ -67,8 +67,9 @@ fn write_lines<'a>(
 /// Some lines of a file, and the position at which more follow.
 pub type Part<K> = (Bytes, Option<K>);
 
-/// A body of which only one part is in memory at a time. The caller reads the first part before the response begins, so
-/// that the client gets an error if it cannot be read.
+/// A body of which only one part is in memory at a time. `read` returns the part at a position.
+///
+/// The caller reads the first part before the response begins, so that the client gets an error if that read fails.
 pub fn in_parts<K: Send + 'static, F: Future<Output = Result<Part<K>, Problem>> + Send + 'static>(
     (first, next): Part<K>,
     read: impl Fn(K) -> F + Send + 'static,
@@ -83,7 +84,7 @@ pub fn in_parts<K: Send + 'static, F: Future<Output = Result<Part<K>, Problem>> 
     Body::from_stream(stream::iter([Ok(first)]).chain(rest))
 }
 
-/// A response that browsers save under a name of these words.
+/// A response that browsers save as a file. The words `["entries", "home-1"]` give the name `entries-home-1.csv`.
 pub fn response(words: &[&str], body: Body) -> Response {
     let mut response = Response::new(body);
     let headers = response.headers_mut();
@@ -104,8 +105,8 @@ pub fn with_notes(mut response: Response, notes: &[String]) -> Response {
     response
 }
 
-/// How the name of a file refers to a key: by the node's name if file names can have all of it, or else by its first
-/// digits.
+/// The word for a node in a file name: the node's name if all its characters are safe, or else the first digits of its
+/// key.
 pub fn word_for(key: &str, name: Option<&str>) -> String {
     let name = name.filter(|name| name.chars().all(is_safe));
     name.map_or_else(|| key.chars().take(8).collect(), Into::into)

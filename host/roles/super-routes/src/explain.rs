@@ -97,7 +97,7 @@ struct Background {
     /// Why that round was suspect, as bits of [`kernel::round::cause`].
     causes: u8,
     recent: Vec<RecentRound>,
-    /// The excuse of each of those rounds in which the member was down and had one.
+    /// The excuse of each round of `recent` in which the member was down and had one.
     recent_excuses: Vec<ExcuseKind>,
     /// The member's facts in the explained round; `None` if it was out, or the round is deleted.
     in_round: Option<RoundFacts>,
@@ -107,14 +107,15 @@ struct Background {
     is_catching_up: bool,
     /// See [`LastRound::shares_silence`].
     shares_silence: bool,
-    /// What failed in that round, or led to the member's ban. A check that is only observed is no such fault.
+    /// What failed in the last settled round, or led to the member's ban. A check that is only observed is no fault.
     fault: Option<CauseKind>,
     /// The member's part of the round that led to its standing, if that is warned or worse.
     cause_grounds: Option<Grounds>,
     /// Whether the thresholds are later than the ban policy wants.
     is_delayed_by_guardrail: bool,
+    /// Whether the cluster does not accept the follower's protocol version.
     is_outdated: bool,
-    /// Whether a failed check makes the member down. That of a listed member always does.
+    /// Whether a failed check makes the member down. This is always so for a listed member.
     enforces_checks: bool,
     /// The active check; `None` if there is none, or if checks are off.
     check: Option<PolicyRow>,
@@ -127,7 +128,7 @@ struct Background {
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
     is_missing_despite_ban: bool,
-    /// Set if it has come back during its ban, so that its last fault is cured.
+    /// Set if the member has come back during its ban, so that its last fault is cured.
     returned: Option<Cause>,
     has_points: bool,
     /// Whether the cluster has made payouts, and the member has no address for them.
@@ -210,42 +211,17 @@ pub fn explain(
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
     let outages = outages::read(&outage_reader, store)?;
     let claims = claims::read(store, node)?;
-
-    // In a suspect round, the ban policy sees only the members that answered.
-    let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
-    let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
-    let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
-
-    let ban_reason = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
-    let ban_policy = policy_part(store, &stored, Slot::Ban, ban_reason)?;
-    let reward_policy = policy_part(store, &stored, Slot::Reward, stored.reward.map(|reward| reward.reason))?;
-    let check_policy = policy_part(store, &stored, Slot::Check, Some(0))?;
+    let policies = PolicyAnswers::read(store, &stored)?;
 
     if let Some(round) = cluster.read_state(|state| round_to_search(&node, state)) {
         observation.earlier_checks = read_last_failure(cluster, store, &node, round)?;
     }
 
-    let checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
-    let latest_grounds = if stored.round == settled {
-        stored.grounds.clone()
-    } else {
-        read_latest(cluster, store, &member, latest, settled)?
-    };
-    let latest_checks = match cluster.read_state(|state| MemberChecks::of_spot_check(&node, state)) {
-        Some(spot) => Some(spot),
-        None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
-    };
-
-    // A member that has left the queue is not checked any more.
-    let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
-    let failure = [&latest_checks, &cause_checks, &checks].into_iter().flatten().find_map(MemberChecks::failure);
-    let failure = failure.map(String::from);
-
+    let ServiceChecks { explained_checks, latest_checks, latest_grounds, failure } =
+        ServiceChecks::read(cluster, store, (&node, &member), &stored, latest, settled, shows_addresses)?;
     let background =
         cluster.read_state(|state| Background::of(&member, &stored, latest, latest_grounds.as_ref(), outlook, state));
 
-    // The answer of a policy that failed a check is stored, but had no effect.
-    let verdict = verdict.filter(|_| ban_policy.as_ref().is_some_and(|part| part.fault.is_none()));
     let mut explanation = cluster.read_state(|state| {
         let pool = PoolPlace::of(&node, &member, shows_addresses, state);
 
@@ -254,21 +230,17 @@ pub fn explain(
             name: non_empty(&member.profile.name),
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
-            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, checks, state)),
+            seen: stored.grounds.as_ref().map(|grounds| seen(grounds, explained_checks, state)),
             observation: stored.facts.map(|facts| facts.observation.name().into()),
             condition: stored.facts.map(|facts| facts.condition.name().into()),
             excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| RoundExcuse::of(excuse, state)),
             recent: stored.recent.iter().map(|seen| seen.name().into()).collect(),
             last_up_round: nonzero_round(stored.last_up),
-            check_policy,
-            ban_policy,
-            verdict: verdict.map(|verdict| VerdictView {
-                standing: verdict.standing.name().into(),
-                strikes: verdict.strikes,
-                rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
-            }),
+            check_policy: policies.check,
+            ban_policy: policies.ban,
+            verdict: policies.verdict,
             exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
-            reward_policy,
+            reward_policy: policies.reward,
             points: stored.reward.map(|reward| reward.points),
             moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
             others: stored.others.map(|others| others_view(&others, shows_others, state)),
@@ -310,6 +282,78 @@ pub fn explain(
     explanation.sections = sentences::sections(&explanation, &background);
     explanation.text = sentences::paragraphs(&explanation.sections, &explanation.advice);
     Ok(explanation)
+}
+
+/// What the policies said about the member in the explained round.
+struct PolicyAnswers {
+    ban: Option<PolicyPart>,
+    reward: Option<PolicyPart>,
+    check: Option<PolicyPart>,
+    /// The ban policy's answer; `None` if the policy did not see the member, or failed.
+    verdict: Option<VerdictView>,
+}
+
+impl PolicyAnswers {
+    fn read(store: &Store, stored: &StoredRound) -> Result<Self, StoreError> {
+        // In a suspect round, the ban policy sees only the members that answered.
+        let is_suspect = stored.record.as_ref().is_some_and(|record| record.guard_result.is_suspect());
+        let seen_by_policy = stored.grounds.as_ref().filter(|grounds| !is_suspect || grounds.presence == Presence::Up);
+        let verdict = seen_by_policy.and_then(|grounds| grounds.verdict);
+
+        let ban_reason = stored.grounds.as_ref().map(|_| verdict.map_or(0, |verdict| verdict.reason));
+        let ban = policy_part(store, stored, Slot::Ban, ban_reason)?;
+        let reward = policy_part(store, stored, Slot::Reward, stored.reward.map(|reward| reward.reason))?;
+        let check = policy_part(store, stored, Slot::Check, Some(0))?;
+
+        // The answer of a policy that has a fault is stored, but had no effect.
+        let had_effect = ban.as_ref().is_some_and(|part| part.fault.is_none());
+        let verdict = verdict.filter(|_| had_effect).map(|verdict| VerdictView {
+            standing: verdict.standing.name().into(),
+            strikes: verdict.strikes,
+            rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
+        });
+        Ok(Self { ban, reward, check, verdict })
+    }
+}
+
+/// The checks of the member's service in the explained round and in the last settled one.
+struct ServiceChecks {
+    explained_checks: Option<MemberChecks>,
+    /// The spot check if the member has one, or else the checks of the last settled round.
+    latest_checks: Option<MemberChecks>,
+    /// The member's part of the last settled round.
+    latest_grounds: Option<Grounds>,
+    /// Why the service failed, preferably by the latest checks.
+    failure: Option<String>,
+}
+
+impl ServiceChecks {
+    fn read(
+        cluster: &impl ReadState,
+        store: &Store,
+        (node, member): (&NodeId, &Member),
+        stored: &StoredRound,
+        latest: RoundFacts,
+        settled: RoundId,
+        shows_addresses: bool,
+    ) -> Result<Self, StoreError> {
+        let explained_checks = member_checks(cluster, store, stored.round, stored.grounds.as_ref(), shows_addresses)?;
+        let latest_grounds = if stored.round == settled {
+            stored.grounds.clone()
+        } else {
+            read_latest(cluster, store, member, latest, settled)?
+        };
+        let latest_checks = match cluster.read_state(|state| MemberChecks::of_spot_check(node, state)) {
+            Some(spot) => Some(spot),
+            None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
+        };
+
+        // A member that has left the queue is not checked any more. The round that led to its standing has the failure.
+        let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
+        let by_preference = [&latest_checks, &cause_checks, &explained_checks];
+        let failure = by_preference.into_iter().flatten().find_map(MemberChecks::failure).map(String::from);
+        Ok(Self { explained_checks, latest_checks, latest_grounds, failure })
+    }
 }
 
 /// A member's place in the pool, as far as the reader may see it.
@@ -358,8 +402,10 @@ fn has_later_namesake(member: &Member, state: &State) -> bool {
         })
 }
 
-/// Whether an excuse keeps the next rounds from being misses. An outlook knows only the guard and maintenance, and a
-/// failed check still has its patience after a suspect round. A goodbye covers only its own round.
+/// Whether the member's excuse keeps its next rounds from being misses, in a way that an [`Outlook`] does not foresee.
+///
+/// An outlook foresees suspect rounds and maintenance, and the excuse `Leaving` covers only its own round. A failed
+/// check is the exception: it can stay excused after a suspect round.
 fn delays_misses(latest: RoundFacts) -> bool {
     let Some(excuse) = latest.excuse else { return false };
     latest.observation == Observation::FailedCheck
@@ -401,7 +447,7 @@ fn read_latest(
     read_member_grounds(cluster, store, member, settled)
 }
 
-/// `None` if the slot had no policy, or that gave the member no reason code.
+/// Describes the policy of a slot, with the text of the code `reason`. `None` without a policy or without a code.
 fn policy_part(
     store: &Store,
     stored: &StoredRound,
@@ -492,6 +538,7 @@ fn is_still_held(member: &Member, state: &State) -> bool {
     state.slot(Slot::Ban).row.has_held_moves && !member.hot.is_overridden
 }
 
+/// The parts of the member's present situation that come from the state. [`explain`] fills in the empty fields.
 fn situation_of(
     (node, member): (&NodeId, &Member),
     latest: RoundFacts,

@@ -91,7 +91,7 @@ pub async fn admit(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let terms =
         parse_terms(&app, body.class, body.owner.as_deref(), body.endpoint.as_deref(), body.server_name.as_deref())?;
-    decide(&app, by, body.reason, Operation::Admit { node, terms }).await
+    apply_to_key(&app, by, body.reason, Operation::Admit { node, terms }).await
 }
 
 /// Refuses a key permanently, whether it is a member or not.
@@ -108,10 +108,11 @@ pub async fn expel(
     JsonBody(body): JsonBody<ExpelBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     require_text("reason", &body.reason)?;
-    decide(&app, by, body.reason, Operation::Expel(node)).await
+    apply_to_key(&app, by, body.reason, Operation::Expel(node)).await
 }
 
-async fn decide(
+/// Applies an operation to the key of a follower. For the key of a super or a validator, the error says what to do.
+async fn apply_to_key(
     app: &App,
     by: ChangeAuthor,
     reason: String,

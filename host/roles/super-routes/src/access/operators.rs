@@ -15,7 +15,8 @@ use crate::operate::apply_change;
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
 
-/// The operator whose token has this digest, and the cluster's time in ms. Fails like a read of this level.
+/// The operator whose token has this digest, and the cluster's time in ms. Fails if this super cannot read its state as
+/// freshly as `level` asks.
 pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<(NamedOperator, u64)>, Problem> {
     app.await_freshness(level).await?;
     let found = app.peek(move |state| state.operators().find(|other| other.digest == digest).cloned());

@@ -32,9 +32,11 @@ impl OwnNodes {
         }
     }
 
-    /// The nodes whose payout addresses alone the client may see; `None` if it may see all.
+    /// The nodes whose payout addresses the client may see; `None` if it may see all addresses.
     pub async fn of_address_reader(app: &App, caller: Caller) -> Result<Option<Self>, Problem> {
-        if caller.is_operator() || !app.read(Freshness::LOCAL, State::hides_payout_addresses).await?.body {
+        let hides_addresses =
+            !caller.is_operator() && app.read(Freshness::LOCAL, State::hides_payout_addresses).await?.body;
+        if !hides_addresses {
             return Self::of_reader(app, caller).await;
         }
         match caller.key() {
@@ -48,7 +50,7 @@ impl OwnNodes {
     }
 
     fn of_key(key: NodeId, state: &State) -> Result<Self, Problem> {
-        // Routes lead from a replaced key to its successor, but such a key may have been stolen.
+        // A replaced key may have been stolen, so it must not read about its successor.
         if let Err(replaced @ AdmissionError::Replaced(_)) = state.check_key(&key) {
             return Err(Problem::from(replaced));
         }
@@ -77,8 +79,8 @@ impl OwnNodes {
         self.owners.keys().copied().chain(self.key)
     }
 
-    /// Finds one of these nodes by its key, its first digits or its name. The error does not tell whether another node
-    /// has them.
+    /// Finds one of these nodes by its key, its first digits or its name. The error does not reveal whether the text
+    /// matches somebody else's node.
     pub fn find(&self, text: &str) -> Result<NodeId, Problem> {
         if let Ok(key) = NodeId::parse(text) {
             let is_own = self.key == Some(key) || self.owners.contains_key(&key);
@@ -91,7 +93,8 @@ impl OwnNodes {
         single(by_digits.chain(by_name).collect(), not_own, || (Code::BadQuery, "several of your nodes match".into()))
     }
 
-    /// Whether a row of a payout is the key's own. It stays with the owner that it has paid.
+    /// Whether a row of a payout is the key's own. A row stays with the owner that it paid, even if the node has
+    /// another owner since.
     pub fn has_row(&self, row: &PayoutRow) -> bool {
         let paid_key = row.owner.unwrap_or(row.node);
         if self.key == Some(paid_key) {

@@ -44,17 +44,15 @@ pub async fn issue_permit(
     let digest = parse_id("digest", &digest)?;
     let terms = parse_terms(&app, class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
 
-    let permit = |role| Operation::IssuePermit { digest, role, valid_ms };
+    let has_follower_fields = uses.is_some_and(|uses| uses != 1) || terms != Terms::default();
     let operation = match role {
         PermitRole::Follower => Operation::Invite { digest, valid_ms, uses: uses.unwrap_or(1), terms },
-        PermitRole::Super | PermitRole::Validator
-            if uses.is_some_and(|uses| uses != 1) || terms != Terms::default() =>
-        {
+        PermitRole::Super | PermitRole::Validator if has_follower_fields => {
             let detail = "`uses`, `class`, `owner` and `endpoint` are only for the role `follower`";
             return Err(Problem::new(Code::BadJson, detail).hint("leave them out: this permit admits one node"));
         }
-        PermitRole::Super => permit(TrustedRole::Super),
-        PermitRole::Validator => permit(TrustedRole::Validator),
+        PermitRole::Super => Operation::IssuePermit { digest, role: TrustedRole::Super, valid_ms },
+        PermitRole::Validator => Operation::IssuePermit { digest, role: TrustedRole::Validator, valid_ms },
     };
 
     apply_change(&app, by, reason, operation).await

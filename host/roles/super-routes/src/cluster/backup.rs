@@ -41,7 +41,8 @@ pub async fn backup(State(app): State<App>, QueryParams(query): QueryParams<Read
     let share = share.ok_or_else(|| Problem::new(Code::Busy, "other backups are being read"))?;
 
     let freshness = app.await_freshness(query.level()).await?;
-    // Other excluded supers have an old state, which is worth saving. A wrong one must not become a cluster.
+    // A state that has diverged must not become a cluster. A super that is excluded for another reason has only an old
+    // state, which is worth saving.
     if let Some(why) = part.group.divergence() {
         return Err(Problem::new(Code::NotInGroup, why.to_string()).hint("take the backup on another super"));
     }

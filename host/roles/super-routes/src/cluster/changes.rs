@@ -1,4 +1,7 @@
 //! The log of changes, with its filters.
+//!
+//! A change of many members does not name them. So the filter for a node also searches the change's operation or the
+//! ledger, and appends a remark to the change's text, such as "this node is one of them".
 
 use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes};
@@ -19,11 +22,11 @@ use crate::short_ids::{Origin, find_node};
 
 /// Maximum number of rows that are read for one page.
 const MAX_ROWS_READ: usize = 10_000;
-/// This many members in an operation count as one of those rows.
+/// Searching this many members of an operation counts as one row towards [`MAX_ROWS_READ`].
 const MEMBERS_PER_ROW: usize = 100;
-/// Rows that are read at once for a node. Each can stand for a large table.
+/// Rows that are read at once if the query names a node. They are few, because each may need a large table of labels.
 const NODE_BATCH_ROWS: usize = 25;
-/// A node rarely has more than one line in a compensation.
+/// Lines of the ledger that are read at once. A node rarely has more than one line in a compensation.
 const LINES_PER_READ: usize = 4;
 
 list_query! {
@@ -50,8 +53,9 @@ list_query! {
 /// A query with its node resolved.
 struct Filter {
     query: ChangesQuery,
-    keys: Option<KeyTexts>,
-    /// The node's current and former keys; empty without a node.
+    /// `None` without a node.
+    key_texts: Option<KeyTexts>,
+    /// The node's former keys, and last its current one; empty without a node.
     all_keys: Vec<NodeId>,
 }
 
@@ -79,18 +83,18 @@ impl KeyTexts {
 struct OperationSearch {
     /// Number of members that the operation names.
     members: usize,
-    /// Set if the node is among them.
+    /// What to append to the change's text; `None` unless the node is among those members.
     remark: Option<String>,
 }
 
 impl Filter {
     fn new(query: ChangesQuery, node: Option<NodeId>, part: &SuperPart) -> Self {
-        let Some(given) = node else { return Self { query, keys: None, all_keys: Vec::new() } };
+        let Some(given) = node else { return Self { query, key_texts: None, all_keys: Vec::new() } };
 
         let current = part.group.read(|state| state.latest_key(&given));
         let all_keys = part.group.read(|state| all_keys(current, state));
-        let keys = KeyTexts { given: given.to_string(), current: current.to_string() };
-        Self { query, keys: Some(keys), all_keys }
+        let key_texts = KeyTexts { given: given.to_string(), current: current.to_string() };
+        Self { query, key_texts: Some(key_texts), all_keys }
     }
 
     /// The operation behind a change of many members, if the query is about a node. The change log has their number,
@@ -98,12 +102,14 @@ impl Filter {
     fn read_operation(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
         use ChangeSubject::{BanSeveral, LabelTable, LiftSeveral, MaintenanceOfSeveral};
 
-        if self.keys.is_none()
-            || !matches!(
-                change.about(),
-                Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral | MaintenanceOfSeveral(..))
-            )
-        {
+        if self.key_texts.is_none() {
+            return Ok(None);
+        }
+        let has_many_members = matches!(
+            change.about(),
+            Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral | MaintenanceOfSeveral(..))
+        );
+        if !has_many_members {
             return Ok(None);
         }
         Ok(store.entry(change.index)?.as_ref().and_then(Command::operation).cloned())
@@ -127,6 +133,7 @@ impl Filter {
         };
 
         let mut points = Points::ZERO;
+        // Begin after the last possible line of the previous log entry.
         let mut after = Some(LineKey { index: LogIndex(change.index.0.saturating_sub(1)), part: u32::MAX });
         while let Some(key) = after {
             let page = store.lines(*node, None, Some(Seek::After(key)), LINES_PER_READ)?;
@@ -155,7 +162,7 @@ impl Filter {
             && kind.as_deref().is_none_or(|kind| change.kind == kind)
             && operator.as_deref().is_none_or(|operator| change.author == operator)
             && routine.is_none_or(|routine| change.routine == routine)
-            && (has_remark || self.keys.as_ref().is_none_or(|keys| keys.occur_in(change)))
+            && (has_remark || self.key_texts.as_ref().is_none_or(|keys| keys.occur_in(change)))
             && search.as_deref().is_none_or(|search| has_words(change, search))
     }
 }
@@ -208,6 +215,8 @@ fn all_keys(node: NodeId, state: &kernel::State) -> Vec<NodeId> {
     former.map(|(key, _)| *key).chain([node]).collect()
 }
 
+/// Reads batches until the page is full, the log ends, or [`MAX_ROWS_READ`] is reached.
+///
 /// The filter applies to views, not to stored rows, so that it finds the names that readers see.
 fn read_page(
     part: &SuperPart,
@@ -217,17 +226,18 @@ fn read_page(
 ) -> Result<Page<ChangeView, LineKey>, StoreError> {
     let direction = seek.map_or(Direction::Backward, |seek| seek.direction());
     let mut found = Vec::new();
-    let mut has_others = None;
-    let mut read = 0;
+    // Whether the log has rows on the other side of `seek`. The first batch decides that.
+    let mut has_rows_behind = None;
+    let mut rows_read = 0;
 
     let stopped_at = loop {
-        let batch = match (&filter.keys, read) {
+        let batch_size = match (&filter.key_texts, rows_read) {
             (Some(_), _) => NODE_BATCH_ROWS,
             (None, 0) => limit + 1,
             (None, _) => MAX_PAGE_ITEMS.into(),
         };
-        let rows = part.store.changes(seek, batch)?;
-        read += rows.items.len();
+        let rows = part.store.changes(seek, batch_size)?;
+        rows_read += rows.items.len();
 
         let mut context = part.group.read(|state| ChangeContext::read(&rows.items, state));
         context.complete(|digest| part.store.past_policy(digest))?;
@@ -235,7 +245,7 @@ fn read_page(
         for change in &rows.items {
             let operation = filter.read_operation(&part.store, change)?;
             let search = operation.map(|operation| filter.search_operation(&operation)).unwrap_or_default();
-            read += search.members / MEMBERS_PER_ROW;
+            rows_read += search.members / MEMBERS_PER_ROW;
 
             let mut view = ChangeView::of(change, &context);
             let remark = search.remark.or(filter.granted_in(&part.store, change)?);
@@ -251,17 +261,17 @@ fn read_page(
             Direction::Forward => (rows.next.map(Seek::After), rows.previous),
             Direction::Backward => (rows.previous.map(Seek::Before), rows.next),
         };
-        has_others.get_or_insert(behind.is_some());
-        if found.len() > limit || ahead.is_none() || read >= MAX_ROWS_READ {
+        has_rows_behind.get_or_insert(behind.is_some());
+        if found.len() > limit || ahead.is_none() || rows_read >= MAX_ROWS_READ {
             break ahead.map(|seek| *seek.key());
         }
         seek = ahead;
     };
 
     found.sort_by_key(position_of);
-    let has_others = has_others.unwrap_or_default();
-    let page = Page::new(found, limit, direction, has_others, position_of);
-    Ok(page.stopped_at(direction, stopped_at, has_others))
+    let has_rows_behind = has_rows_behind.unwrap_or_default();
+    let page = Page::new(found, limit, direction, has_rows_behind, position_of);
+    Ok(page.stopped_at(direction, stopped_at, has_rows_behind))
 }
 
 fn position_of(change: &ChangeView) -> LineKey {

@@ -82,7 +82,7 @@ pub async fn set(
 ) -> Result<ChangeResponse<SettingsChanged>, Problem> {
     let changes = setting_changes(&body)?;
     let previewed = changes.clone();
-    // A rejected change has no effects; the group returns the reason.
+    // An invalid change gets no warnings here. `schedule_change` rejects it, and gives the reason.
     let warnings =
         app.read(Freshness::LOCAL, move |state| setting_warnings(state, &previewed).unwrap_or_default()).await?.body;
 
@@ -110,13 +110,13 @@ pub async fn preview(
 }
 
 fn preview_changes(state: &Cluster, changes: &[SettingChange]) -> Result<SettingsPreview, Rejection> {
-    let now = state.latest_settings();
+    let current = state.latest_settings();
     let next = state.settings_with(changes)?;
     let warnings = setting_warnings(state, changes)?;
 
-    let starts_enforcing = now.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
+    let starts_enforcing = current.check_mode() != CheckMode::Enforce && next.check_mode() == CheckMode::Enforce;
     let note = (starts_enforcing && warnings.is_empty()).then(|| {
         format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
     });
-    Ok(SettingsPreview { diff: Difference::of_settings(&now, &next), warnings, note })
+    Ok(SettingsPreview { diff: Difference::of_settings(&current, &next), warnings, note })
 }

@@ -22,7 +22,7 @@ const OUT_OF_TURN: &str = "The node sends pings or pongs that no super has asked
 const UNCHECKED_DURING_BAN: &str = "Repair the node's service, unless you have. No round checks a banned follower, so this \
     explanation cannot show the repair. It is done once the following command shows a passed check.";
 
-/// `command` is what follows the name of the program.
+/// One piece of advice. `command` is what follows the name of the program.
 pub(super) fn step(cause: &'static str, text: impl Into<String>, command: Option<String>) -> Advice {
     let command = command.map(|command| format!("pingward {command}"));
     Advice { cause: cause.into(), text: text.into(), command, link: None, round: None }
@@ -58,6 +58,7 @@ fn linked(advice: Advice, page: &str) -> Advice {
     Advice { link: Some(format!("#/{page}")), ..advice }
 }
 
+/// All advice for a member, in the order in which it is shown.
 pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Advice> {
     let now = &explanation.now;
     let mut all = Vec::new();
@@ -71,23 +72,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         let claim = signed_by_owner("claim --amount all", explanation);
         all.push(step("expelled", text, claim.filter(|_| background.has_points)));
     } else {
-        all.extend(cause(explanation, background));
-
-        let is_in_maintenance = background.latest.condition == Condition::Maintenance;
-        let repair_service = repair(CauseKind::FailedCheck, background);
-        if checks::has_failed(explanation)
-            && !is_in_maintenance
-            && all.iter().all(|advice| advice.cause != repair_service.cause)
-        {
-            all.push(repair_service);
-        }
-
-        all.extend(partial_failure(explanation, in_folder("doctor")).filter(|_| !is_in_maintenance));
-        all.extend(without_result(explanation, in_folder("doctor")));
-        all.extend(way_back(explanation, background));
-        if all.iter().any(|advice| advice.command == in_folder("run")) {
-            all.push(if_running(background));
-        }
+        all.extend(for_follower(explanation, background));
     }
 
     all.extend(objections(explanation, background.standing));
@@ -105,7 +90,32 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
     all
 }
 
-/// The advice for a service that is outside the pool because it fails only some of its checks. `test` tries it.
+/// The advice for a follower that is neither retired nor expelled.
+fn for_follower(explanation: &Explanation, background: &Background) -> Vec<Advice> {
+    let mut all = Vec::from_iter(for_cause(explanation, background));
+
+    let is_in_maintenance = background.latest.condition == Condition::Maintenance;
+    if !is_in_maintenance {
+        let repair_service = repair(CauseKind::FailedCheck, background);
+        let is_advised_already = all.iter().any(|advice| advice.cause == repair_service.cause);
+        if checks::has_failed(explanation) && !is_advised_already {
+            all.push(repair_service);
+        }
+        all.extend(partial_failure(explanation, in_folder("doctor")));
+    }
+
+    all.extend(without_result(explanation, in_folder("doctor")));
+    all.extend(way_back(explanation, background));
+
+    let advises_to_run = all.iter().any(|advice| advice.command == in_folder("run"));
+    if advises_to_run {
+        all.push(if_running(background));
+    }
+    all
+}
+
+/// The advice for a service that is outside the pool because it fails only some of its checks. `test` is the command
+/// that tries the service.
 pub(super) fn partial_failure(explanation: &Explanation, test: Option<String>) -> Option<Advice> {
     let now = &explanation.now;
     let has_failure = now.warnings.iter().any(|warning| warning.cause == NodeWarning::LAST_FAILURE);
@@ -127,7 +137,8 @@ pub(super) fn partial_failure(explanation: &Explanation, test: Option<String>) -
     })
 }
 
-/// The supers cannot tell a stopped node from one that runs with a wrong config, or with a new key.
+/// Follows the advice to run the node. The supers cannot tell a stopped node from one that runs with a wrong config, or
+/// with a new key.
 fn if_running(background: &Background) -> Advice {
     if background.has_namesake {
         let text = "A later node has the same name. If that is this one, it has lost its key: put its old `node.key` back, \
@@ -138,18 +149,19 @@ fn if_running(background: &Background) -> Advice {
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
-fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
+fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let now = &explanation.now;
     let standing = background.standing;
     let is_bad = !matches!(standing, Standing::Good | Standing::Probation);
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing);
 
     let has_served = background.latest.observation == Observation::Served;
-    let at_cause = background.cause_grounds.as_ref();
-    let was_up_at_cause = at_cause.is_some_and(|grounds| grounds.presence == Presence::Up);
-    let earlier_fault = if has_served { None } else { at_cause.and_then(CauseKind::of_miss) };
+    // "At cause" means in the round that led to the present standing.
+    let cause_grounds = background.cause_grounds.as_ref();
+    let was_up_at_cause = cause_grounds.is_some_and(|grounds| grounds.presence == Presence::Up);
+    let earlier_fault = if has_served { None } else { cause_grounds.and_then(CauseKind::of_miss) };
 
-    let facts_at_cause = at_cause.filter(|_| is_bad).map_or(0, |grounds| grounds.facts);
+    let facts_at_cause = cause_grounds.filter(|_| is_bad).map_or(0, |grounds| grounds.facts);
     let is_out_of_turn = (background.facts | facts_at_cause) & fact::OUT_OF_TURN != 0;
 
     if background.is_outdated {
@@ -160,15 +172,20 @@ fn cause(explanation: &Explanation, background: &Background) -> Option<Advice> {
         return Some(decision);
     }
 
+    // `refused` names a limit that the cluster has reached. `refusal` is set for any reason.
+    if now.refused.is_some() {
+        let text = "Keep the node running, and ask the operator to raise the limit or to add a super.";
+        return Some(step("refused", text, None));
+    }
+    if now.refusal.is_some() {
+        let text = "The node runs, but the supers refuse it. Its log says what you or the operator must change.";
+        return Some(step("refused", text, in_folder("doctor")));
+    }
+    if background.returned.is_some() {
+        return None;
+    }
+
     Some(match background.fault.or(earlier_fault) {
-        _ if now.refused.is_some() => {
-            step("refused", "Keep the node running, and ask the operator to raise the limit or to add a super.", None)
-        }
-        _ if now.refusal.is_some() => {
-            let text = "The node runs, but the supers refuse it. Its log says what you or the operator must change.";
-            step("refused", text, in_folder("doctor"))
-        }
-        _ if background.returned.is_some() => return None,
         Some(fault) if background.latest.condition == Condition::Maintenance => {
             end_maintenance(repair(fault, background).text, explanation)
         }
@@ -227,7 +244,7 @@ pub(super) fn without_result(explanation: &Explanation, test: Option<String>) ->
     if check.outcome != CheckOutcome::Unknown.name() {
         return None;
     }
-    // Only the reasons of the super have a name.
+    // `reason` is set only if the cause lies with the super, and not with the reply of the service.
     if check.reason.is_some() {
         return Some(step("unchecked", "No super could check the service. Tell the operator if that lasts.", test));
     }
@@ -263,7 +280,8 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
         all.push(linked(step("objection", text, asking(&command, explanation)), "objections"));
     }
 
-    let is_excluded = standing == Standing::Suspended || standing == Standing::Banned && now.until_ms.is_some();
+    let has_active_ban = standing == Standing::Banned && now.until_ms.is_some();
+    let is_excluded = standing == Standing::Suspended || has_active_ban;
     let has_signer = now.list.is_none() || now.owner.is_some();
     if is_excluded && has_signer && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
@@ -273,7 +291,7 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
     all
 }
 
-/// The other rounds that have evidence.
+/// Points to other rounds that are worth explaining: the member's last incident and its bans.
 fn history(explanation: &Explanation) -> Vec<Advice> {
     let mut all = Vec::new();
     if let Some(round) = explanation.last_incident.as_ref().map(|incident| incident.round)

@@ -1,4 +1,6 @@
-//! The checks of a member's service in sentences.
+//! The checks of a member's service in sentences: [`in_round`] for the explained round, and [`now`] for the present.
+//!
+//! An explanation states each result once, so [`now`] leaves out what other sections have.
 
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
@@ -9,6 +11,7 @@ use super::sentences::policy_sentence;
 use super::spans::Sentence;
 use super::{Background, listed};
 
+/// Whether a failed check made the member down; `false` in a round without checks.
 pub(super) fn is_enforced(checks: Option<&MemberChecks>, is_listed: bool) -> bool {
     checks.is_some_and(|checks| checks.is_enforced(is_listed))
 }
@@ -37,22 +40,25 @@ pub(super) fn in_round(explanation: &Explanation, background: &Background) -> Ve
     text.into_iter().map(Sentence::from).chain([policy_sentence("check", policy)]).collect()
 }
 
-/// Whether policies got no presence for a member that answered, and no excuse says why. From feature level 7 on, one does.
+/// Whether the member answered, but the policies got no presence for it, and no excuse says why. This happens only in
+/// rounds below feature level 7, because later rounds record an excuse.
 fn is_spared_by_earlier_rules(explanation: &Explanation, background: &Background) -> bool {
     let Some(seen) = &explanation.seen else { return false };
     explanation.excuse.is_none() && seen.presence.is_none() && has_answered(seen, background)
 }
 
-/// The member's place in the pool, and its latest checks if they say more than the cause and the evidence.
+/// The member's place in the pool, and its latest checks unless another section has their results.
 pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<String> {
     let now = &explanation.now;
     let endpoint = now.endpoint.as_ref().map(|endpoint| format!("Its endpoint is {endpoint}."));
     let Some(in_pool) = now.in_pool else { return Vec::from_iter(endpoint) };
-    let outcome = now.checks.as_ref().map(|checks| outcome_of(&checks.outcome));
 
     let mut text = Vec::new();
-    // The reason of a policy can promise that the next answer helps.
-    if now.list.is_none() && is_enforced(now.checks.as_ref(), false) && outcome == Some(Failed) {
+    let is_listed = now.list.is_some();
+    let has_failed_enforced_check =
+        now.checks.as_ref().is_some_and(|checks| checks.is_enforced(is_listed) && is_failed(checks));
+    // The ban policy's own text may tell a follower that answering the next ping is enough.
+    if !is_listed && has_failed_enforced_check {
         text.push("Checks are enforced, so an answer counts only if the service passes too.".into());
     }
     text.push(if in_pool { place_in_pool(now) } else { why_not_in_pool(now, background) }.into());
@@ -64,20 +70,21 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Str
     if let Some(checks) = now.checks.as_ref().filter(|checks| checks.spot_ms.is_some()) {
         text.extend(checks.supers.iter().map(|check| format!("Outside of the rounds, {}", sentence(check))));
         text.push("Such a spot check changes neither pay nor strikes.".into());
-    } else if let Some(checks) = now.checks.as_ref().filter(|checks| is_news(checks, explanation)) {
+    } else if let Some(checks) = now.checks.as_ref().filter(|checks| adds_results(checks, explanation)) {
         text.extend(checks.supers.iter().map(|check| format!("In round {}, {}", checks.round, sentence(check))));
     }
 
     text
 }
 
-/// Whether no other sentence has the results of the member's latest checks.
-fn is_news(checks: &MemberChecks, explanation: &Explanation) -> bool {
+/// Whether the results of the member's latest checks are missing from the other sections.
+fn adds_results(checks: &MemberChecks, explanation: &Explanation) -> bool {
     match outcome_of(&checks.outcome) {
+        // `in_round` has the results of the explained round.
         Passed => checks.round != explanation.round,
-        // Outside the pool, the failure is among the warnings.
+        // For a member outside the pool, `Situation::warnings` has the failure.
         Failed => explanation.now.in_pool == Some(true),
-        // The first line has the reason of enforced checks.
+        // If checks are enforced, `facts::opening` says why the result is unknown, but gives only one reason.
         Unknown => !checks.is_enforced(explanation.now.list.is_some()) || checks.supers.len() > 1,
     }
 }
@@ -85,7 +92,7 @@ fn is_news(checks: &MemberChecks, explanation: &Explanation) -> bool {
 fn place_in_pool(now: &Situation) -> &'static str {
     if !now.old_in_pool {
         "Its service is in the pool."
-    } else if now.checks.as_ref().is_some_and(|checks| outcome_of(&checks.outcome) == Failed) {
+    } else if now.checks.as_ref().is_some_and(is_failed) {
         "Its service stays in the pool as an old entry, because most others share its failure."
     } else {
         "Its service stays in the pool as an old entry, because its last pass is not current."
@@ -97,8 +104,9 @@ fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
         return "Its service is not in the pool, because its label `weight` is 0.";
     }
 
-    let standing = background.standing;
-    let checks = now.checks.as_ref().filter(|_| !standing.is_excluded() && !now.out && !listed::is_left_out(now));
+    // The checks are not the reason if the member is excluded or out of the queue.
+    let takes_no_part = background.standing.is_excluded() || now.out || listed::is_left_out(now);
+    let checks = if takes_no_part { None } else { now.checks.as_ref() };
     let Some(checks) = checks else { return "Its service is not in the pool." };
 
     let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
@@ -122,11 +130,16 @@ fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
 
 /// Whether the service failed in the last round, or failed before the member left the queue.
 pub(super) fn has_failed(explanation: &Explanation) -> bool {
+    let now = &explanation.now;
+    let are_checks_on = now.in_pool.is_some();
+
+    // A member that has left the queue is not checked any more, so the explained round stands in for the last one.
     let explained = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref());
-    let latest = explanation.now.checks.as_ref().or(explained.filter(|_| explanation.now.out));
-    explanation.now.in_pool.is_some() && latest.is_some_and(|checks| outcome_of(&checks.outcome) == Failed)
+    let latest = now.checks.as_ref().or(explained.filter(|_| now.out));
+    are_checks_on && latest.is_some_and(is_failed)
 }
 
+/// A sentence for each super's check, and one for the consequence if that is not obvious.
 fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: bool) -> Vec<String> {
     if checks.supers.is_empty() {
         return vec!["No super checked the service.".into()];
@@ -156,6 +169,11 @@ fn sentence(check: &CheckView) -> String {
     let detail = check.text.as_ref().map(|text| format!(": {text}")).or(value).unwrap_or_default();
     let duration = if counts { duration.as_str() } else { "" };
     format!("{}'s check {outcome}{duration}{detail}.", check.observer)
+}
+
+/// Whether the combined result of all supers is a failure.
+fn is_failed(checks: &MemberChecks) -> bool {
+    outcome_of(&checks.outcome) == Failed
 }
 
 fn outcome_of(name: &str) -> CheckOutcome {

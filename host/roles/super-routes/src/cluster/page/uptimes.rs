@@ -28,9 +28,11 @@ pub struct PageUptimes {
     pub uptimes: BTreeMap<String, Percent>,
 }
 
+/// The members whose uptimes are read, copied from the state.
 #[derive(Debug, Default)]
 struct Members {
     keys: BTreeMap<MemberNumber, NodeId>,
+    /// The rounds in which each member was expected to be up.
     expected: BTreeMap<MemberNumber, RangeInclusive<RoundId>>,
 }
 
