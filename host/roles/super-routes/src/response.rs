@@ -1,4 +1,4 @@
-//! Responses with a body and the freshness of the data.
+//! The responses of routes: `ReadResponse` adds a header with the freshness of its data, `ChangeResponse` a status.
 
 use api::view::to_json_text;
 use axum::body::Bytes;
@@ -24,6 +24,13 @@ impl Freshness {
     /// Reads the state, and records its freshness and log index.
     pub fn read<T>(self, state: &State, read_state: impl FnOnce(&State) -> T) -> ReadResponse<T> {
         ReadResponse { freshness: self, applied: state.meta.applied, body: read_state(state) }
+    }
+
+    /// Sets the freshness header of a response, such as `Pingward-Read: local; applied=42`.
+    pub fn set_header(self, applied: LogIndex, response: &mut Response) {
+        if let Ok(value) = HeaderValue::from_str(&format!("{}; applied={applied}", self.0)) {
+            response.headers_mut().insert(READ_HEADER, value);
+        }
     }
 }
 
@@ -55,15 +62,6 @@ impl<T, E> ReadResponse<Result<T, E>> {
     }
 }
 
-impl Freshness {
-    /// Sets the freshness header of a response.
-    pub fn set_header(self, applied: LogIndex, response: &mut Response) {
-        if let Ok(value) = HeaderValue::from_str(&format!("{}; applied={applied}", self.0)) {
-            response.headers_mut().insert(READ_HEADER, value);
-        }
-    }
-}
-
 impl<T: Serialize> IntoResponse for ReadResponse<T> {
     fn into_response(self) -> Response {
         let mut response = Json(self.body).into_response();
@@ -72,8 +70,8 @@ impl<T: Serialize> IntoResponse for ReadResponse<T> {
     }
 }
 
-/// A body that is serialised already, because it is too long for the threads that serve requests. Its clones
-/// are compressed once.
+/// A body that is serialised in advance, because that would take too long on the threads that serve requests.
+/// Its clones share one compressed copy.
 #[derive(Clone, Debug)]
 pub struct Rendered {
     content_type: &'static str,

@@ -1,4 +1,4 @@
-//! Answers that every visitor reads, and that change only with a settlement or a spot check.
+//! Caches an answer that every visitor reads, and that changes only with a settlement or a spot check.
 
 use api::problem::Problem;
 use kernel::{LogIndex, RoundId};
@@ -17,7 +17,7 @@ type Version = (RoundId, Option<LogIndex>);
 pub struct RoundCache(Mutex<Option<(Version, Rendered)>>);
 
 impl RoundCache {
-    /// Awaits `read` only if no request has done so for this version. Other requests wait for that result.
+    /// Returns the cached answer. If it is outdated, one request awaits `read`, and the others wait for that result.
     pub(crate) async fn get<T: Serialize>(
         &self,
         app: &App,
@@ -28,11 +28,14 @@ impl RoundCache {
             app.peek(|state| ((state.meta.settled, state.meta.spot_checked), state.meta.applied)).await?;
         let mut cached = self.0.lock().await;
         let body = match &*cached {
-            Some((stored, body)) if *stored >= version => body.clone(),
+            Some((cached_version, body)) if *cached_version >= version => body.clone(),
             Some(_) | None => {
-                // All clients wait for this read, so it must not queue behind the other reads of one of them.
-                let read = Requester::default().scope(read).await?;
-                cached.insert((version, Rendered::json(&read.body))).1.clone()
+                // All clients wait for this read, so it runs in the node's name. In this client's name, it would
+                // queue behind the client's other requests.
+                let response = Requester::default().scope(read).await?;
+                let body = Rendered::json(&response.body);
+                *cached = Some((version, body.clone()));
+                body
             }
         };
         Ok(ReadResponse { freshness, applied, body })

@@ -1,4 +1,6 @@
-//! Settled rounds.
+//! Routes that read settled rounds and their members, and the route that accepts a suspect round.
+//!
+//! The submodules sum rounds up (`days`, `series`), or export them so that policies can be rerun (`excerpt`, `inputs`).
 
 pub mod days;
 pub mod excerpt;
@@ -135,11 +137,12 @@ impl StoredRound {
             Some(Seek::After(last)) => numbers.partition_point(|number| *number <= last)..numbers.len(),
             Some(Seek::Before(first)) => 0..numbers.partition_point(|number| *number < first),
         };
-        let has_others = positions.len() < numbers.len();
+        let has_skipped_members = positions.len() < numbers.len();
 
         let direction = seek.map_or(Direction::Forward, |seek| seek.direction());
+        // One member more than the limit shows that the list continues.
         let members = direction.take(positions.filter_map(|at| self.member(at, state)), limit + 1);
-        Page::new(members, limit, direction, has_others, |member| MemberNumber(member.number))
+        Page::new(members, limit, direction, has_skipped_members, |member| MemberNumber(member.number))
     }
 
     fn member(&self, at: usize, state: &Cluster) -> Option<RoundMember> {
@@ -161,6 +164,7 @@ pub async fn accept_round(
 ) -> Result<ChangeResponse<Accepted>, Problem> {
     let key = by.key;
     let ChangeResponse(status, changed) = apply_change(&app, by, body.reason, Operation::AcceptRound).await?;
+    // A repeated request reports the round that the first request accepted.
     let round = app.read_changed(move |state| settled_at_request(state, key).unwrap_or(state.meta.trusted)).await?;
     Ok(ChangeResponse(status, Accepted { round: round.0, up: changed.changed }))
 }

@@ -15,7 +15,7 @@ use rest::short_ids::single;
 use crate::App;
 use crate::response::Freshness;
 
-/// The part of the request that has a text, with the name by which errors refer to the text.
+/// Where a request has the text to look up. The string is the parameter's name, which errors begin with.
 #[derive(Clone, Copy, Debug)]
 pub enum Origin {
     Path(&'static str),
@@ -47,22 +47,26 @@ pub async fn find_node(app: &App, origin: Origin, text: &str) -> Result<NodeId, 
     find_nodes(app, origin, &[text]).await?.pop().ok_or_else(|| Problem::of(Code::Internal))
 }
 
-/// Like [`find_node`] for several texts. In the name of the parameter, `[]` gets the
-/// position of the text that an error is about.
+/// Like [`find_node`] for several texts. An error names the position of its text: `nodes[]` becomes `nodes[2]`.
 pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec<NodeId>, Problem> {
-    let parsed: Vec<_> = texts.iter().map(|text| parse_key(app, text)).collect();
+    let forms: Vec<TextForm> = texts.iter().map(|text| TextForm::of(app, text)).collect();
 
-    let mut incomplete = BTreeSet::new();
-    for (text, key) in texts.iter().zip(&parsed) {
-        if key.as_ref().is_err_and(|error| may_be_name(text, error)) {
-            incomplete.insert(text.trim().to_owned());
+    // One read of the state looks up all names and shortened keys.
+    let mut to_look_up = BTreeSet::new();
+    for (text, form) in texts.iter().zip(&forms) {
+        if matches!(form, TextForm::Other { key_error } if may_be_name(text, key_error)) {
+            to_look_up.insert(text.trim().to_owned());
         }
     }
-    let candidates = candidates(app, incomplete).await?;
+    let candidates = candidates(app, to_look_up).await?;
 
     let mut nodes = Vec::with_capacity(texts.len());
-    for (at, (text, key)) in texts.iter().zip(parsed).enumerate() {
-        match key.or_else(|error| only_candidate(origin, at, text.trim(), error, &candidates)) {
+    for (at, (text, form)) in texts.iter().zip(forms).enumerate() {
+        let found = match form {
+            TextForm::FullKey(node) => Ok(node),
+            TextForm::Other { key_error } => only_candidate(origin, at, text.trim(), key_error, &candidates),
+        };
+        match found {
             Ok(node) => nodes.push(node),
             Err(problem) => return Err(suggest_name(app, text, problem).await),
         }
@@ -70,50 +74,70 @@ pub async fn find_nodes(app: &App, origin: Origin, texts: &[&str]) -> Result<Vec
     Ok(nodes)
 }
 
-/// The one node that the text at position `at` can mean. `error` says why the text is not a complete key.
+/// What a text is, before any lookup.
+enum TextForm {
+    FullKey(NodeId),
+    /// A name, a URL, a shortened key, or a mistake. The client sees `key_error` only for a mistake.
+    Other {
+        key_error: ParseIdError,
+    },
+}
+
+impl TextForm {
+    fn of(app: &App, text: &str) -> Self {
+        match parse_key(app, text) {
+            Ok(node) => Self::FullKey(node),
+            Err(key_error) => Self::Other { key_error },
+        }
+    }
+}
+
+/// The one node that the text at position `at` can mean. `key_error` says why the text is not a full key.
 fn only_candidate(
     origin: Origin,
     at: usize,
     text: &str,
-    error: ParseIdError,
+    key_error: ParseIdError,
     candidates: &Candidates,
 ) -> Result<NodeId, Problem> {
     let name = origin.name().replace("[]", &format!("[{at}]"));
-    let invalid = origin.code();
-    let malformed = Problem::new(invalid, format!("{name}: {error}"));
-    let Some(found) = candidates.get(text).cloned() else { return Err(malformed) };
+    let code = origin.code();
+    let malformed = || Problem::new(code, format!("{name}: {key_error}"));
+    let Some(found) = candidates.get(text).cloned() else { return Err(malformed()) };
 
     if let Some(prefix) = IdPrefix::parse(text) {
         let digits = prefix.digits();
         return single(
             found,
             || Problem::new(Code::UnknownNode, format!("{name}: no key begins with {digits}")),
-            || (invalid, format!("{name}: several keys begin with {digits}")),
+            || (code, format!("{name}: several keys begin with {digits}")),
         );
     }
 
     // Hex digits that are no node's name were probably meant as a key.
     if found.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return Err(malformed);
+        return Err(malformed());
     }
 
     let is_ambiguous = found.len() > 1;
     let node = single(
         found,
         || Problem::new(Code::UnknownNode, format!("{name}: no node has the name `{text}`")),
-        || (invalid, format!("{name}: several nodes have the name `{text}`")),
+        || (code, format!("{name}: several nodes have the name `{text}`")),
     );
     node.map_err(|problem| if is_ambiguous { problem.hint("use the key of one of them") } else { problem })
 }
 
-/// Adds the name that was probably meant to the error about an unknown one.
+/// If `problem` is about an unknown name, adds a hint with the most similar name in the cluster.
 async fn suggest_name(app: &App, text: &str, problem: Problem) -> Problem {
     let typed = text.trim().to_owned();
-    if problem.code != Code::UnknownNode || !is_member_name(&typed) || IdPrefix::parse(&typed).is_some() {
+    let is_unknown_name =
+        problem.code == Code::UnknownNode && is_member_name(&typed) && IdPrefix::parse(&typed).is_none();
+    if !is_unknown_name {
         return problem;
     }
 
-    let read = app.fold_members(Freshness::LOCAL, Vec::new(), add_member_name, add_other_names);
+    let read = app.fold_members(Freshness::LOCAL, Vec::new(), add_member_name, add_super_and_validator_names);
     let Ok(names) = read.await else { return problem };
 
     // The comparison takes too long to hold the lock on the state.
@@ -130,8 +154,7 @@ fn add_member_name(names: &mut Vec<String>, _: &NodeId, member: &Member, _: &Sta
     names.push(member.profile.name.clone());
 }
 
-/// Adds the names of the supers and the validators.
-fn add_other_names(mut names: Vec<String>, state: &State) -> Vec<String> {
+fn add_super_and_validator_names(mut names: Vec<String>, state: &State) -> Vec<String> {
     names.extend(state.meta.seats.iter().map(|row| row.holder.name.clone()));
     names.extend(state.validators.set.iter().map(|validator| validator.name.clone()));
     names
@@ -155,9 +178,10 @@ pub fn may_be_name(text: &str, error: &ParseIdError) -> bool {
     *error != ParseIdError::WeakKey && (is_name || IdPrefix::parse(text).is_some())
 }
 
+/// For each text, the nodes that it can mean.
 pub type Candidates = BTreeMap<String, BTreeSet<NodeId>>;
 
-/// The nodes that each text can mean. Anybody can choose a name, so a name never hides a key that begins with it.
+/// Looks up all texts in one read of the local state.
 pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates, Problem> {
     if texts.is_empty() {
         return Ok(Candidates::new());
@@ -171,8 +195,10 @@ pub async fn candidates(app: &App, texts: BTreeSet<String>) -> Result<Candidates
 }
 
 /// Reads a text as the first digits of a key, or else as a name, or else as a host or URL.
+///
+/// Keys come first because anybody can choose a name, even the first digits of another node's key.
 fn nodes_meant_by(text: &str, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
-    let by_digits = IdPrefix::parse(text).map(|prefix| nodes_with(&prefix, announced, state)).unwrap_or_default();
+    let by_digits = IdPrefix::parse(text).map(|prefix| nodes_by_prefix(&prefix, announced, state)).unwrap_or_default();
     if !by_digits.is_empty() {
         return by_digits;
     }
@@ -191,13 +217,13 @@ fn nodes_meant_by(text: &str, announced: &[NodeId], state: &State) -> BTreeSet<N
 /// Reads the digest of a policy, or completes it, like [`find_node`].
 pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest, Problem> {
     let name = origin.name();
-    let invalid = origin.code();
+    let code = origin.code();
     let error = match text.parse::<Digest>() {
         Ok(digest) => return Ok(digest),
         Err(error) => error,
     };
 
-    let prefix = IdPrefix::parse(text).ok_or_else(|| Problem::new(invalid, format!("{name}: {error}")))?;
+    let prefix = IdPrefix::parse(text).ok_or_else(|| Problem::new(code, format!("{name}: {error}")))?;
     let digits = prefix.digits().to_owned();
     let found = app.read(Freshness::LOCAL, move |state| {
         state.policies.range(prefix.digests()).map(|(digest, _)| *digest).collect::<BTreeSet<Digest>>()
@@ -206,12 +232,12 @@ pub async fn find_policy(app: &App, origin: Origin, text: &str) -> Result<Digest
     single(
         found.await?.body,
         || Problem::new(Code::UnknownPolicy, format!("{name}: no policy's digest begins with {digits}")),
-        || (invalid, format!("{name}: several policies begin with {digits}")),
+        || (code, format!("{name}: several policies begin with {digits}")),
     )
 }
 
 /// The members, wallets, supers, validators and announced nodes whose key begins with these digits.
-fn nodes_with(prefix: &IdPrefix, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
+fn nodes_by_prefix(prefix: &IdPrefix, announced: &[NodeId], state: &State) -> BTreeSet<NodeId> {
     let keys = prefix.keys();
     let members = state.members.range(keys.clone()).map(|(key, _)| *key);
     let wallets = state.wallets.range(keys.clone()).map(|(key, _)| *key);

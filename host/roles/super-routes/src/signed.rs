@@ -13,7 +13,7 @@ use rest::repeats::{Exclusive, RepeatMark};
 
 use crate::App;
 
-/// Verifies the envelope in a request, and returns the command that its payload asks for, if all supers know it.
+/// Verifies the envelope in a request, and returns the command in its payload. Fails unless all supers support it.
 pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Result<Command, Problem> {
     let key = IdempotencyKey::read(request.headers())?.map(|key| key.digest());
     let envelope: Envelope = envelope_body(request, BODY_BYTES, Code::BadEnvelope).await?;
@@ -26,18 +26,20 @@ pub async fn read_command(app: &App, request: Request, kind: PayloadKind) -> Res
     Ok(command)
 }
 
-/// A claim, a transfer or an owner's request, while this super handles no other one with its key and sequence.
+/// A signed request with a sequence number: a claim, a transfer or an owner's request.
+///
+/// While this value exists, this super handles no other request with the same signer and sequence.
 pub struct Sequenced {
     pub command: Command,
     pub repeat: RepeatMark,
-    has_key: bool,
+    has_idempotency_key: bool,
     _exclusive: Exclusive,
 }
 
 impl Sequenced {
     pub async fn read(app: &App, request: Request, kind: PayloadKind) -> Result<Self, Problem> {
         let repeat = RepeatMark::of(request.extensions());
-        let has_key = IdempotencyKey::is_distinctive(request.headers())?;
+        let has_idempotency_key = IdempotencyKey::is_distinctive(request.headers())?;
         let command = read_command(app, request, kind).await?;
         let (node, sequence) = match &command {
             Command::Claim(claim) => (claim.node, claim.sequence),
@@ -48,13 +50,15 @@ impl Sequenced {
 
         let identity = Digest::of(&[node.0.as_slice(), &sequence.to_be_bytes()].concat());
         let exclusive = app.caches.in_flight.enter(identity).await;
-        Ok(Self { command, repeat, has_key, _exclusive: exclusive })
+        Ok(Self { command, repeat, has_idempotency_key, _exclusive: exclusive })
     }
 
-    /// Ends a request that the kernel has answered. Fails if that answer belongs to another request, which may also have
-    /// reached another super at the same time.
+    /// Checks that the kernel's answer belongs to this request, and marks the response if the request is a repeat.
+    ///
+    /// Another request with the same content may have used the sequence, even at the same time through another super.
+    /// Only the idempotency key tells the two apart.
     pub async fn confirm(&self, app: &App, is_repeat: bool) -> Result<(), Problem> {
-        if self.has_key {
+        if self.has_idempotency_key {
             let command = self.command.clone();
             app.read_changed(move |state| state.check_own_sequence(&command)).await?.map_err(|rejection| {
                 let problem = Problem::from(rejection);
@@ -71,9 +75,9 @@ impl Sequenced {
     }
 }
 
-/// Returns the proof in an envelope, with what the kernel's function `read` finds in it.
+/// Returns the proof in an envelope, and its content. `read` is the kernel's function that verifies and decodes it.
 ///
-/// No other proof may be proposed: the replicas would report this super as a forger.
+/// Never propose a proof that was not verified here: the replicas would report this super as a forger.
 pub async fn verify<T>(
     app: &App,
     envelope: &Envelope,
@@ -86,7 +90,7 @@ pub async fn verify<T>(
     Ok((proof, content))
 }
 
-/// An invalid request must not cost the leader anything, so the local state answers if it can.
+/// The ID of this cluster. The local state answers if it can, so that an invalid request costs the leader nothing.
 async fn own_cluster(app: &App) -> Result<ClusterId, Problem> {
     let cluster = |state: &State| state.is_created().then(|| state.meta.cluster.clone());
     match app.peek(cluster).await? {

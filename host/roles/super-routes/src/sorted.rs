@@ -1,4 +1,7 @@
-//! Reads that need all members, and lists whose order is not that of the public keys.
+//! Lists of members that are sorted by a value, such as the name.
+//!
+//! The state orders members by public key, so each page needs a scan of all members. `App::fold_members` scans them,
+//! also for other reads. `SortedPage` keeps the items of one page, and `SortedPosition` is the cursor between pages.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -19,7 +22,9 @@ use crate::nodes::list::MAX_ROWS_READ;
 use crate::response::{Freshness, ReadResponse};
 
 impl App {
-    /// Adds every member to `sum`, then makes the answer from it. Commands can be applied between two parts of the members.
+    /// Adds every member to `sum`, then makes the answer with `finish`.
+    ///
+    /// The members are read in chunks, and commands can be applied between two chunks. So the result is no snapshot.
     pub(crate) async fn fold_members<S: Send + 'static, T: Send + 'static>(
         &self,
         freshness: Freshness,
@@ -30,7 +35,7 @@ impl App {
         let part = Arc::clone(&self.part);
         let read = move || {
             let mut from = Bound::Unbounded;
-            while let Some(last) = part.group.read(|state| add_part(&mut sum, &add, from, state)) {
+            while let Some(last) = part.group.read(|state| add_chunk(&mut sum, &add, from, state)) {
                 from = Bound::Excluded(last);
             }
             part.group.read(|state| freshness.read(state, |state| finish(sum, state)))
@@ -41,7 +46,7 @@ impl App {
 }
 
 /// Adds as many members as one read may visit. Returns the key of the last one, or `None` if no member is left.
-fn add_part<S>(
+fn add_chunk<S>(
     sum: &mut S,
     add: &impl Fn(&mut S, &NodeId, &Member, &Cluster),
     from: Bound<NodeId>,
@@ -69,7 +74,7 @@ impl SortedPosition {
     }
 }
 
-/// The value is `none`, a number, or `x` with the text in base64url. The key follows after a `-`.
+/// A cursor is `VALUE-KEY`. `VALUE` is `none`, a number, or `x` followed by a text in base64url.
 impl Cursor for SortedPosition {
     fn before_first() -> Option<Self> {
         None
@@ -97,13 +102,14 @@ impl Cursor for SortedPosition {
     }
 }
 
-/// Finds the items of a page. It gets all items of the list, and stores those that are nearest to the start of the page.
+/// Builds one page from all items of a list, which arrive in any order. It keeps only the items nearest to the cursor.
 #[derive(Debug)]
 pub struct SortedPage {
     is_descending: bool,
     seek: Option<Seek<SortedPosition>>,
     limit: usize,
     nearest: Vec<SortedPosition>,
+    /// Whether an item lies at the cursor or on its other side, so that a page in the other direction exists.
     has_others: bool,
     /// Number of items on all pages.
     pub total: u64,
@@ -135,13 +141,13 @@ impl SortedPage {
         self.nearest.push(position);
         // Sorting only now and then is faster than inserting each item at its position.
         if self.nearest.len() > 4 * self.limit.max(64) {
-            self.sort();
+            self.sort_and_trim();
         }
     }
 
-    /// Sorts the items, and drops those that are too far from the start of the page. One item more than the limit shows
-    /// that the list continues.
-    fn sort(&mut self) {
+    /// Sorts the items, and drops those that are too far from the cursor. One item more than the limit shows that the
+    /// list continues.
+    fn sort_and_trim(&mut self) {
         let is_descending = self.is_descending;
         self.nearest.sort_unstable_by(|a, b| a.compare(b, is_descending));
         self.nearest.dedup();
@@ -154,7 +160,7 @@ impl SortedPage {
 
     /// The complete page. Items with the same node and value share one position.
     pub fn into_page(mut self) -> Page<SortedPosition, SortedPosition> {
-        self.sort();
+        self.sort_and_trim();
         let direction = self.direction();
         Page::new(self.nearest, self.limit, direction, self.has_others, SortedPosition::clone)
     }

@@ -24,6 +24,7 @@ use crate::nodes::summary::Tally;
 use crate::response::Freshness;
 use crate::stoppages::RecordsState;
 
+/// Adds the fields of a super to `common`, the status that every kind of node reports.
 pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let part = &app.part;
     let streams = part.streams.clone();
@@ -36,10 +37,10 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
 
     let cluster_alerts = Some(part.alerts.of_cluster(&app.context().name, &health.members));
     let (voters, voters_answering) = health.voters();
-    let checked = part.checks.latest();
+    let latest_checks = part.checks.latest();
     let own_part = Arc::clone(&app.part);
     let pool = app.caches.pool.clone();
-    let last_checks = checked.map(|checked| RoundChecks::from(&checked.checks.counts()));
+    let last_checks = latest_checks.map(|latest| RoundChecks::from(&latest.checks.counts()));
 
     let read = app.read(Freshness::LOCAL, move |state| {
         let meta = &state.meta;
@@ -102,10 +103,12 @@ fn held_slots(state: &State) -> Vec<Cow<'static, str>> {
     held.map(|slot| slot.name().into()).collect()
 }
 
+/// The limits that an operator has lowered so far that a policy's last call failed, at most one per slot.
 fn limiting_settings(state: &State) -> Vec<String> {
     Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.limiting_setting.clone()).collect()
 }
 
+/// The checks of readiness. A super outside of a group reports only that.
 pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     let part = &app.part;
     let leadership = *part.group.leadership().borrow();
@@ -123,13 +126,14 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
     let alerts = part.alerts.clone();
     let health = blocking(move || alerts.health()).await?;
     let is_catching_up = is_leader && !leadership.ready;
-    let leader = leader_failure(&health, is_catching_up);
+    let no_working_leader = leader_failure(&health, is_catching_up);
 
     let slots = app.read(Freshness::LOCAL, |state| Slot::ALL.map(|slot| SlotStatus::of(slot, state))).await?.body;
-    let not_participating = (part.metrics.open.get() == 0).then(|| participation_failure(is_leader).to_string());
+    let accepts_followers = part.metrics.open.get() != 0;
+    let not_participating = (!accepts_followers).then(|| participation_failure(is_leader).to_string());
 
     Ok(vec![
-        Check::required("leader", leader),
+        Check::required("leader", no_working_leader),
         Check::required("takes_part", not_participating),
         Check::required("policies_prepared", unprepared_policies(app, &health, &slots)),
         // All supers pause the same moves. As a required check, this would take all of them out of service at once.
@@ -206,6 +210,7 @@ fn join_failures(failures: &[String]) -> Option<String> {
     (!failures.is_empty()).then(|| failures.join("; "))
 }
 
+/// Adds the metrics of a super to `series`.
 pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     let part = &app.part;
     let metrics = &part.metrics;

@@ -1,4 +1,6 @@
-//! Whether the network pays and seals. The status and the sentence on health both read it here, so they agree.
+//! Finds the work that the network has stopped doing, such as paying points or sealing records.
+//!
+//! The status route and the summary of the network's health both use `RecordsState`, so they agree.
 
 use std::fmt;
 
@@ -7,7 +9,7 @@ use kernel::State;
 use kernel::policies::interface::Slot;
 use supernode::alerts::Health;
 
-/// Only the leader knows which batches are stuck. Without its word, a super assumes it of a batch that has waited this long, ms.
+/// Only the leader knows which batches are stuck. Without its report, a batch counts as stuck after this wait, ms.
 const STUCK_MS: u64 = 60_000;
 /// A signing policy works if it has accepted a record in this many of the latest batches. Otherwise anybody could lower
 /// the verdict on the network with one bad record.
@@ -29,16 +31,19 @@ pub(crate) enum RecordsState {
 
 impl RecordsState {
     pub(crate) fn of(state: &State, health: &Health) -> Self {
-        let has_leaders_word = health.leaders_validators.is_some();
-        let has_leaders_view = health.leads || has_leaders_word;
-        let stuck =
-            health.stuck_batches.first().copied().or_else(|| overdue_batch(state).filter(|_| !has_leaders_view));
+        let has_leader_report = health.leaders_validators.is_some();
+        let stuck = match health.stuck_batches.first() {
+            Some(batch) => Some(*batch),
+            None if health.leads || has_leader_report => None,
+            None => overdue_batch(state),
+        };
         let connected = health.leaders_validators.unwrap_or_else(|| health.connected_validators());
         let validators = state.validators.set.len();
 
+        // The first state that applies is reported.
         if state.has_lost_records() {
             Self::LostHistory
-        } else if validators > 0 && !has_leaders_word && health.lost_majority().is_some() {
+        } else if validators > 0 && !has_leader_report && health.lost_majority().is_some() {
             Self::NoMajority
         } else if let Some(batch) = stuck {
             Self::Stuck { batch }
@@ -75,12 +80,14 @@ impl fmt::Display for RecordsState {
     }
 }
 
+/// The oldest unsealed batch, if it has waited longer than `STUCK_MS`.
 fn overdue_batch(state: &State) -> Option<u64> {
     let oldest = state.batches.get(state.contents.keys().next()?)?;
     let is_overdue = state.meta.settled_ms.saturating_sub(oldest.ordered_ms) > STUCK_MS;
     is_overdue.then_some(oldest.number)
 }
 
+/// Whether the active signing policy has failed recently, and accepted no record in its latest sealed batches.
 fn is_signing_broken(state: &State) -> bool {
     let Some(failure) = state.recent_failure(Slot::Signing) else { return false };
     if state.slot(Slot::Signing).row.active != Some(failure.policy) {
@@ -116,7 +123,7 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
         }
     }
 
-    // A single super is a choice, which would otherwise keep the network degraded forever.
+    // A single super never tolerates a failure. The operator chose that, so it is no stoppage.
     let (voters, answering) = health.voters();
     if voters > 1 && tolerated_failures(voters, answering) == 0 {
         all.push(Stoppage::Failover);

@@ -1,5 +1,8 @@
 //! Staging and dry runs of policies.
 //!
+//! The route reads a form with a component and a config (`StageForm`). Then `stage_policy` makes them a candidate for
+//! the slot, or `preview` only reports what they would do.
+//!
 //! This node checks each component before it sends it to the cluster. Only the compilation runs in a separate process.
 
 use std::sync::Arc;
@@ -99,7 +102,7 @@ pub async fn stage(
     let form = StageForm::read(request).await?;
     let query = StageQuery { dry_run: query.dry_run || form.dry_run, ..query };
     let (component, config) = form.resolve(&app, slot).await?;
-    let bytes = Arc::clone(&component);
+    let component_bytes = Arc::clone(&component);
     let config_digest = Digest::of(config.as_bytes());
 
     let answer = if query.dry_run || query.preview || query.try_on.is_some() {
@@ -113,17 +116,22 @@ pub async fn stage(
 
     match answer {
         Ok(response) => Ok(response),
-        Err(mut problem) => {
-            let component = blocking(move || Digest::of(&bytes)).await?;
-            if problem.code == Code::NotAdmitted && api::view::is_earlier_builtin(&component) {
-                problem = problem.hint(format!(
-                    "this built-in policy is from an earlier release, and may lack newer keys. Fix the config, or stage \
-                     this release's version: `pingward policy stage {slot} builtin:NAME --policy-config CONFIG`"
-                ));
-            }
-            Err(problem.with("digest", Digest::of_policy(component, config_digest).to_string()))
+        Err(problem) => {
+            let component_digest = blocking(move || Digest::of(&component_bytes)).await?;
+            Err(describe_refusal(problem, slot, component_digest, config_digest))
         }
     }
+}
+
+/// Adds the policy's digest to an error, for approvers to sign. An outdated built-in component also gets a hint.
+fn describe_refusal(mut problem: Problem, slot: Slot, component_digest: Digest, config_digest: Digest) -> Problem {
+    if problem.code == Code::NotAdmitted && api::view::is_earlier_builtin(&component_digest) {
+        problem = problem.hint(format!(
+            "this built-in policy is from an earlier release, and may lack newer keys. Fix the config, or stage \
+             this release's version: `pingward policy stage {slot} builtin:NAME --policy-config CONFIG`"
+        ));
+    }
+    problem.with("digest", Digest::of_policy(component_digest, config_digest).to_string())
 }
 
 async fn stage_policy(
@@ -136,7 +144,7 @@ async fn stage_policy(
     app.require(slot.feature()).await?;
     let staged = match by.key {
         Some(key) => stage_once(app, key, slot, component, config, by).await?,
-        None => stage_now(app, slot, component, config, by).await?,
+        None => admit_and_stage(app, slot, component, config, by).await?,
     };
     let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
 
@@ -180,7 +188,7 @@ fn staged_view(slot: Slot, staged: &Staged, warnings: PolicyWarnings, state: &Cl
     })
 }
 
-/// Stages a policy, unless a request with the same key has staged it already.
+/// Stages a policy, unless a request with the same idempotency key has staged it already.
 ///
 /// Staging takes several commands, none of which has a key. So one more command stores the key afterwards.
 async fn stage_once(
@@ -199,14 +207,16 @@ async fn stage_once(
     let policy = Digest::of_policy(component_digest, Digest::of(config.as_bytes()));
     let request = Digest::of(format!("stage {slot} {policy}").as_bytes());
 
-    if let Some(first) = app.answer_from_state(move |state| state.first_reply(&key, request).transpose()).await? {
-        first?;
+    let first_reply = app.answer_from_state(move |state| state.first_reply(&key, request).transpose()).await?;
+    if let Some(reply) = first_reply {
+        reply?;
         by.repeat.set();
         return Ok(app.read(Freshness::LOCAL, move |state| already_staged(slot, policy, state)).await?.body);
     }
 
-    let staged = stage_now(app, slot, component, config, by).await?;
+    let staged = admit_and_stage(app, slot, component, config, by).await?;
 
+    // This operation only stores the key. Staging adds no replica, so 0 is a placeholder.
     let group = &app.part.group;
     let operate = by.decide(Operation::StoreGroupChange { replica: 0 }, String::new(), group.now_ms());
     let stored = group.propose(Command::OperateOnce(Box::new(OperateOnce { key, request, tag: None, operate }))).await;
@@ -225,7 +235,7 @@ fn already_staged(slot: Slot, policy: Digest, state: &Cluster) -> Staged {
     }
 }
 
-async fn stage_now(
+async fn admit_and_stage(
     app: &App,
     slot: Slot,
     component: Arc<[u8]>,
@@ -238,6 +248,7 @@ async fn stage_now(
     staged.map_err(|findings| not_admitted(&findings))
 }
 
+/// Checks a policy without staging it. `try_on` adds one check of a member, and `dry_run` a simulation of past rounds.
 async fn preview(
     app: &App,
     slot: Slot,
@@ -248,7 +259,7 @@ async fn preview(
     if query.dry_run {
         require_round_slot(slot)?;
     }
-    let member = match &query.try_on {
+    let trial_node = match &query.try_on {
         Some(text) if slot == Slot::Check => Some(find_node(app, Origin::Query("try_on"), text).await?),
         Some(_) => {
             return Err(
@@ -259,22 +270,22 @@ async fn preview(
     };
 
     let part = &app.part;
-    let (limits, at) =
+    let (limits, history_end) =
         part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
     let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
 
     let digest = admitted.digest;
     let description = admitted.description.clone();
-    let text = config.clone();
+    let config_text = config.clone();
     let component = admitted.component;
     let read = app.read(Freshness::LOCAL, move |state| {
-        let policy = PolicyParts { component, config: &text, description: &description };
+        let policy = PolicyParts { component, config: &config_text, description: &description };
         preview_view(slot, digest, policy, state)
     });
     let view = read.await?.body;
 
-    if let Some(node) = member {
+    if let Some(node) = trial_node {
         return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
     }
     if !query.dry_run {
@@ -285,7 +296,7 @@ async fn preview(
     let group = part.group.clone();
     let policies = part.policies.clone();
     let simulation = app.capacity.replays.run(app.capacity_timeout(), move || {
-        let run = shadow::dry_run(&group, &store, &policies, slot, &admitted, &config, at)?;
+        let run = shadow::dry_run(&group, &store, &policies, slot, &admitted, &config, history_end)?;
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
     });
     let differences = simulation.await?.map_err(store_failed)?;
@@ -311,17 +322,18 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
     }
 }
 
-async fn try_check(app: &App, node: NodeId, check: &Admitted, config: &str) -> Result<TrialView, Problem> {
+/// Runs a check policy once against the service of `node`.
+async fn try_check(app: &App, node: NodeId, policy: &Admitted, config: &str) -> Result<TrialView, Problem> {
     let seat = app.part.policies.seat().ok_or_else(|| Problem::of(Code::NoLeader))?;
-    let tried = app.part.checks.try_candidate(node, check, config).await;
+    let tried = app.part.checks.try_candidate(node, policy, config).await;
     let TrialResult { url, result, resolved } =
         tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
 
-    let own = app.part.node;
+    let this_super = app.part.node;
     let (name, observer) =
-        app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &own))).await?.body;
+        app.read(Freshness::LOCAL, move |state| (name_of(state, &node), name_of(state, &this_super))).await?.body;
 
-    let mut check = CheckView::of(seat, observer, result, &check.description.reasons);
+    let mut check = CheckView::of(seat, observer, result, &policy.description.reasons);
     check.text = non_empty(&text_with_address(&check.text.unwrap_or_default(), resolved));
     Ok(TrialView { node: node.to_string(), name, url, check })
 }

@@ -1,4 +1,6 @@
 //! Tries a staged policy, to warn the operator before its activation.
+//!
+//! `rehearse` runs the policy in the way that suits its slot. The runs change nothing in the cluster.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -60,6 +62,7 @@ pub async fn warnings(
     app.read(freshness, move |_| warnings).await
 }
 
+/// All warnings about a stored policy: from its rehearsal, and about the memory that its activation would abandon.
 pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
     let mut answer = rehearse(app, slot, digest, config).await?;
 
@@ -70,7 +73,7 @@ pub(super) async fn of_staged(app: &App, slot: Slot, digest: Digest, config: &st
     Ok(answer)
 }
 
-/// Runs the policy on the cluster's last round, and forward in time with the number and classes of its members.
+/// Tries the policy in the way that suits its slot. The result is empty until this super has compiled the policy.
 async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result<PolicyWarnings, Problem> {
     let policies = app.part.policies.clone();
     let prepared = app.read(Freshness::LOCAL, move |state| policies.prepared(state, &digest, Purpose::Live));
@@ -83,7 +86,7 @@ async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result
         let group = app.part.group.clone();
         let store = Arc::clone(&app.part.store);
         let config = config.to_owned();
-        return blocking(move || of_signing(&group, &store, &policy, &config).map_err(store_failed)).await?;
+        return blocking(move || rehearse_signing(&group, &store, &policy, &config).map_err(store_failed)).await?;
     }
 
     let read = app.read(Freshness::LOCAL, |state| {
@@ -98,13 +101,13 @@ async fn rehearse(app: &App, slot: Slot, digest: Digest, config: &str) -> Result
     blocking(move || {
         let synthetic =
             SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &classes };
-        of_reward_or_ban(&group, &store, digest, synthetic)
+        rehearse_reward_or_ban(&group, &store, digest, synthetic)
     })
     .await?
 }
 
-/// Runs a reward or ban policy on synthetic rounds, and then on the last settled round.
-fn of_reward_or_ban(
+/// Runs a reward or ban policy on synthetic rounds with as many members as the cluster, then on the last settled round.
+fn rehearse_reward_or_ban(
     group: &Group,
     store: &Store,
     digest: Digest,
@@ -114,16 +117,17 @@ fn of_reward_or_ban(
     let policy = synthetic.policy;
     let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
 
-    let round = last_round(group, store, digest).map_err(store_failed)?;
-    let past_rounds = Some(round.is_some().into());
-    let concern = round.as_ref().and_then(|round| round.run(policy));
-    // The synthetic rehearsal says more about a fault.
-    let concern = concern.filter(|concern| fault.is_none() || !matches!(concern, Concern::Fails(_)));
+    let last_round = gather_last_round(group, store, digest).map_err(store_failed)?;
+    let past_rounds = Some(last_round.is_some().into());
+    let concern = last_round.as_ref().and_then(|round| round.run(policy));
+    // If both runs fail, only the synthetic run's fault is shown, because it has more detail.
+    let both_fail = fault.is_some() && matches!(concern, Some(Concern::Fails(_)));
+    let concern = if both_fail { None } else { concern };
 
     let mut warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
     warnings.extend(concern.iter().map(ToString::to_string));
     if slot == Slot::Reward {
-        warnings.extend(fee_change(group, round, digest, policy).map(|change| change.to_string()));
+        warnings.extend(fee_change(group, last_round, digest, policy).map(|change| change.to_string()));
     }
     warnings.extend(group.read(|state| state.unreadable_numbers(&digest)).iter().map(ToString::to_string));
 
@@ -141,7 +145,7 @@ fn fee_change(group: &Group, round: Option<Rehearsal>, digest: Digest, policy: &
 }
 
 /// Runs a signing policy on the latest signed records, with the validators' limits.
-fn of_signing(
+fn rehearse_signing(
     group: &Group,
     store: &Store,
     policy: &PreparedPolicy,
@@ -172,8 +176,8 @@ fn signing_result(warnings: Vec<String>, tried_records: u64) -> PolicyWarnings {
     PolicyWarnings { warnings, rehearsed: Some(rehearsed) }
 }
 
-/// `None` if there is nothing to try, as before the first round.
-fn last_round(group: &Group, store: &Store, policy: Digest) -> Result<Option<Rehearsal>, StoreError> {
+/// Prepares a run of `policy` on the last settled round; `None` if history lacks that round, as in a new cluster.
+fn gather_last_round(group: &Group, store: &Store, policy: Digest) -> Result<Option<Rehearsal>, StoreError> {
     let round = group.read(|state| state.meta.settled);
     let (Some(record), Some(settle)) = (store.round(round)?, store.settlement(round)?) else { return Ok(None) };
     let Some(keys) = RoundKeys::read(group, store, &record)? else { return Ok(None) };

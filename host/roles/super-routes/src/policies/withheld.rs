@@ -11,6 +11,7 @@ use kernel::{MemberNumber, NodeId, RoundRecord, State};
 use crate::App;
 use crate::response::Freshness;
 
+/// The exceptions that can leave a member without points in a round.
 const WITHOUT_PAY: [Exception; 6] = [
     Exception::Outdated,
     Exception::Retired,
@@ -36,7 +37,7 @@ impl Ownerless {
     }
 }
 
-/// The value of `Decision::withheld` for each member of a round, in the order of its columns.
+/// The value of `Decision::withheld` for each member of a round, in the order of `record.members`.
 pub(super) fn causes(record: &RoundRecord, ownerless: &Ownerless) -> Vec<Option<&'static str>> {
     let mut exceptions = BTreeMap::new();
     for (member, exception) in record.exceptions.iter().flatten() {

@@ -1,6 +1,7 @@
 //! The validators that run in the process of a super, as in the demo.
 //!
 //! A super drops the content of a record at its seal, and a browser needs that content to check the whole proof.
+//! Validators store the content, so the super asks those in its process.
 
 use std::sync::{Arc, Weak};
 
@@ -15,14 +16,14 @@ use rest::Context;
 pub struct LocalValidators(Arc<Mutex<Vec<Weak<Context>>>>);
 
 impl LocalValidators {
-    /// Adds a validator until it stops.
+    /// Adds a validator. The reference is weak, so the list does not keep a stopped validator alive.
     pub fn add(&self, validator: &Arc<Context>) {
         let mut validators = self.0.lock();
         validators.retain(|known| known.strong_count() > 0);
         validators.push(Arc::downgrade(validator));
     }
 
-    /// A sealed record with its content. With `None`, the super's own answer applies.
+    /// Reads a sealed record with its content from a validator. On `None`, the super answers from its own state.
     pub(super) async fn find(&self, digest: Digest) -> Option<RecordView> {
         let validators = self.0.lock().clone();
 

@@ -53,7 +53,7 @@ pub async fn withdraw_sets(
     State(app): State<App>,
     Body(body): Body<SetsBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let sets = read_sets(&app, &body)?;
+    let sets = parse_sets(&app, &body)?;
     apply_change(&app, by, body.reason, Operation::WithdrawSets(sets)).await
 }
 
@@ -67,21 +67,22 @@ pub async fn reinstate_sets(
     State(app): State<App>,
     Body(body): Body<SetsBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let sets = read_sets(&app, &body)?;
+    let sets = parse_sets(&app, &body)?;
     apply_change(&app, by, body.reason, Operation::ReinstateSets(sets)).await
 }
 
-fn read_sets(app: &App, body: &SetsBody) -> Result<Vec<SetId>, Problem> {
+/// Checks the body, and parses its names of sets. A name without a genesis means a set of the running cluster.
+fn parse_sets(app: &App, body: &SetsBody) -> Result<Vec<SetId>, Problem> {
     require_text("reason", &body.reason)?;
     if !(1..=MAX_SETS).contains(&body.sets.len()) {
         return Err(Problem::new(Code::BadJson, format!("sets: name from 1 to {MAX_SETS} sets")));
     }
 
-    let current = app.part.group.read(|state| state.meta.cluster.genesis);
+    let own_genesis = app.part.group.read(|state| state.meta.cluster.genesis);
     let mut sets = Vec::new();
     for (index, text) in body.sets.iter().enumerate() {
         let name: SetName = text.parse().map_err(|why| Problem::new(Code::BadJson, format!("sets[{index}]: {why}")))?;
-        sets.push(SetId { genesis: name.genesis.unwrap_or(current), version: name.version });
+        sets.push(SetId { genesis: name.genesis.unwrap_or(own_genesis), version: name.version });
     }
     Ok(sets)
 }

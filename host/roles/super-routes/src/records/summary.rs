@@ -17,8 +17,8 @@ use crate::App;
 use crate::response::{Freshness, ReadResponse};
 
 /// Maximum number of reasons in a summary.
-const MAX_LISTED: usize = 100;
-/// Number of the latest batches that a summary of records reads, in addition to those that wait.
+const MAX_REASONS: usize = 100;
+/// Number of the latest sealed batches that a summary reads.
 const BATCHES: usize = 256;
 /// Period over which the rate of records is measured, ms.
 const RATE_MS: u64 = 60_000;
@@ -76,6 +76,7 @@ fn copy_batches(state: &Cluster) -> (Vec<Arc<Batch>>, RecordSummary) {
 }
 
 fn sealed_per_second(batches: &[Arc<Batch>], now_ms: u64) -> f64 {
+    // With the full number of batches, older ones may be missing. The period then starts at the oldest copied batch.
     let covered_ms = batches.get(BATCHES - 1).map(|oldest| now_ms.saturating_sub(oldest.ordered_ms));
     let period_ms = covered_ms.unwrap_or(RATE_MS).clamp(1, RATE_MS);
 
@@ -96,5 +97,5 @@ fn count_refusals(summary: &mut RecordSummary, batches: &[Arc<Batch>]) {
 
     summary.refusals = reasons.into_iter().map(|(reason, records)| RefusalCount { reason, records }).collect();
     summary.refusals.sort_by_key(|refusal| std::cmp::Reverse(refusal.records));
-    summary.refusals.truncate(MAX_LISTED);
+    summary.refusals.truncate(MAX_REASONS);
 }

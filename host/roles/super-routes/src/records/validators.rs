@@ -1,4 +1,6 @@
-//! The present set of validators, and evidence against a validator.
+//! Routes that list, add and remove validators, and that take evidence against one.
+//!
+//! Two more routes deal with records that the validators have lost or could not seal: `accept_loss` and `retry`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,10 +34,11 @@ pub async fn validators(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<ValidatorsView>, Problem> {
     let hub = &app.part.hub;
-    let streams = hub.streams();
+    let at_this_super = hub.streams();
     let leads = app.part.group.leadership().borrow().leader == Some(app.part.node);
     let other_leader = hub.bulletins().of_other_leader();
-    let at_leader = if leads { Some(streams.clone()) } else { other_leader.map(|leader| leader.validators.clone()) };
+    let at_leader =
+        if leads { Some(at_this_super.clone()) } else { other_leader.map(|leader| leader.validators.clone()) };
     let stuck = hub.stuck();
     let unsealed = hub.unsealed();
     let count_copies = hub.copy_counter();
@@ -52,7 +55,7 @@ pub async fn validators(
             tolerates: set.len() - state.quorum(),
             validators: set
                 .iter()
-                .map(|validator| validator_view(validator, &copies, &streams, at_leader.as_ref()))
+                .map(|validator| validator_view(validator, &copies, &at_this_super, at_leader.as_ref()))
                 .collect(),
             last_sequence: counters.sequence,
             signed: counters.signed,
@@ -125,6 +128,7 @@ pub async fn add(
 
     let address = config::PeerAddress { key: None, ..address }.to_string();
     let known_name = app.part.group.read(|state| state.validators.get(&node).map(|known| known.name.clone()));
+    // Without a new name, a known validator keeps its name.
     let name = known_name.filter(|_| body.name.is_empty()).unwrap_or(body.name);
     let validator = Validator { node, name, address, has_connected: false };
     apply_change(&app, by, body.reason, Operation::AddValidator(validator)).await
@@ -158,20 +162,23 @@ pub async fn remove(
         let count_copies = app.part.hub.copy_counter();
         let key = by.key;
         let read = app.read(freshness, move |state| {
-            // A repeated request gets its first answer.
-            if key.is_none_or(|key| state.answered_request(&key).is_none()) {
+            // A repeated request gets its first answer, so it skips the check.
+            let is_repeat = key.is_some_and(|key| state.answered_request(&key).is_some());
+            if !is_repeat {
                 refuse_last_copy(state, &count_copies(state), &node)?;
             }
             Ok::<_, Problem>(state.validators_tag())
         });
 
-        // Two removals at the same time must not each rely on the other's validator.
+        // The removal fails if the set changes after the check. Otherwise two concurrent removals could each rely on
+        // the copies of the other's validator.
         by.if_match.set_if_empty(read.await?.body?);
     }
 
     apply_change(&app, by, body.reason, Operation::RemoveValidator(node)).await
 }
 
+/// Fails if the removal of `node` could lose the last copy of a sealed record.
 fn refuse_last_copy(state: &kernel::State, copies: &Copies, node: &NodeId) -> Result<(), Problem> {
     let count = copies.last_copies(node).len();
     let Some(validator) = state.validators.get(node) else { return Ok(()) };
@@ -200,7 +207,7 @@ pub async fn accept_loss(
     let freshness = app.await_linearizable().await?;
     let count_copies = app.part.hub.copy_counter();
     let lost = app.read(freshness, move |state| count_copies(state).lost()).await?.body;
-    // A repeated request finds other records lost, and is still the same request.
+    // A retry may find other records lost. The request's digest leaves them out, so the retry still matches.
     by.request = Some(request_digest(&Operation::AcceptLoss(RecordSet::default()), &body.reason));
     apply_change(&app, by, body.reason, Operation::AcceptLoss(lost)).await
 }

@@ -86,8 +86,8 @@ impl DailyPresence {
         Self { days, total: UptimeShare::of(&total, counted_days) }
     }
 
-    /// Returns the step of a read of history that builds the view.
-    fn finish(app: &App) -> impl FnOnce(Vec<PresenceDay>, &Cluster) -> Self + Send + use<> {
+    /// Returns a function for `App::history` that turns the stored days into the view, with the time of this call.
+    fn view_builder(app: &App) -> impl FnOnce(Vec<PresenceDay>, &Cluster) -> Self + Send + use<> {
         let now_ms = app.part.group.now_ms();
         move |stored: Vec<PresenceDay>, state: &Cluster| Self::of(&stored, now_ms.max(state.meta.stamp_ms))
     }
@@ -103,15 +103,16 @@ impl DailyPresence {
         });
         let (number, expected) = member.await?.body?;
 
-        app.history(freshness, move |store| store.member_presence_days(number, &expected), Self::finish(app)).await
+        let build_view = Self::view_builder(app);
+        app.history(freshness, move |store| store.member_presence_days(number, &expected), build_view).await
     }
 }
 
 /// The rounds in which a member was expected in the queue.
 pub(crate) fn expected_rounds(node: &NodeId, member: &Member, state: &Cluster) -> RangeInclusive<RoundId> {
-    let has_ended = !state.may_return(node, member);
+    let last = if state.may_return(node, member) { state.meta.settled } else { member.hot.left_at };
     // A member enters the queue at the end of the round in which it joins.
-    member.profile.joined.plus(2)..=if has_ended { member.hot.left_at } else { state.meta.settled }
+    member.profile.joined.plus(2)..=last
 }
 
 /// Returns the network's uptime on each of the last 90 days.
@@ -121,7 +122,7 @@ pub async fn network_days(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<ReadResponse<DailyPresence>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    app.history(freshness, Store::presence_days, DailyPresence::finish(&app)).await
+    app.history(freshness, Store::presence_days, DailyPresence::view_builder(&app)).await
 }
 
 /// Returns a member's uptime on each of the last 90 days.

@@ -1,5 +1,8 @@
 //! The input of a policy in a settled round, rebuilt from history and checked against the digest in the settlement.
 //! Rebuilding takes seconds of CPU time, so only operators can request it, unless `rest.public_inputs` is set.
+//!
+//! `rebuild` restores the state of the round and gathers the input again; `RebuiltCall` turns it into the response.
+//! A second route returns the policy's component, so that a client can repeat the call.
 
 use std::sync::Arc;
 
@@ -113,7 +116,7 @@ enum ComponentLookup {
 
 fn find_component(store: &Store, round: RoundId, slot: Slot) -> Result<ComponentLookup, StoreError> {
     let Some(record) = store.round(round)? else { return Ok(ComponentLookup::UnknownRound) };
-    let Some(policy) = record.slot_record(slot).and_then(|part| part.policy) else {
+    let Some(policy) = record.slot_record(slot).and_then(|stored| stored.policy) else {
         return Ok(ComponentLookup::NotStored);
     };
     let Some(row) = store.past_policy(policy)? else { return Ok(ComponentLookup::NotStored) };
@@ -142,7 +145,7 @@ pub async fn inputs(
     let slot: Slot = query.slot.parse().map_err(|_| Problem::of(Code::UnknownSlot))?;
     require_round_slot(slot)?;
     let nodes = match query.nodes.as_deref() {
-        Some(text) => Some(find_nodes(&app, text).await?),
+        Some(text) => Some(find_requested_nodes(&app, text).await?),
         None => None,
     };
 
@@ -163,7 +166,7 @@ pub async fn inputs(
     view.await?.transpose()
 }
 
-async fn find_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
+async fn find_requested_nodes(app: &App, text: &str) -> Result<Vec<NodeId>, Problem> {
     let mut keys = Vec::new();
     for key in text.split(',') {
         keys.push(find_node(app, Origin::Query("nodes"), key).await?);
@@ -206,11 +209,13 @@ fn rebuild(
     skip: Option<u32>,
 ) -> Result<RebuildResult, StoreError> {
     let Some(record) = store.round(round)? else { return Ok(RebuildResult::UnknownRound) };
-    let part = record.slot_record(slot);
-    let Some((part, input)) = part.and_then(|part| Some((part, part.input?))) else {
-        return Ok(RebuildResult::Problem(not_called(slot, round, part, record.guard_result.is_suspect())));
+    let slot_record = record.slot_record(slot);
+    // Only a call of the policy leaves the digest of an input.
+    let (Some(slot_record), Some(input_digest)) = (slot_record, slot_record.and_then(|stored| stored.input)) else {
+        return Ok(RebuildResult::Problem(not_called(slot, round, slot_record, record.guard_result.is_suspect())));
     };
-    if nodes.is_none() && skip.is_none() && record.members.len() > MAX_MEMBERS {
+    let wants_all_members = nodes.is_none() && skip.is_none();
+    if wants_all_members && record.members.len() > MAX_MEMBERS {
         return Ok(RebuildResult::Problem(too_many(record.members.len(), MAX_MEMBERS)));
     }
 
@@ -222,11 +227,12 @@ fn rebuild(
     };
 
     let decision = DecisionInputs::gather(&state, settle.report.clone(), Vec::new(), settle.now_ms);
-    let inputs = decision.inputs(slot).filter(|inputs| inputs.digest() == input);
-    let policy = part.policy.and_then(|digest| Some((digest, state.policies.get(&digest)?)));
-    let (Some(inputs), Some((digest, row))) = (inputs, policy) else {
-        let detail =
-            format!("digest mismatch: the rebuilt input of round {round} differs from {input} in its settlement");
+    let inputs = decision.inputs(slot).filter(|inputs| inputs.digest() == input_digest);
+    let policy = slot_record.policy.and_then(|digest| Some((digest, state.policies.get(&digest)?)));
+    let (Some(inputs), Some((policy_digest, row))) = (inputs, policy) else {
+        let detail = format!(
+            "digest mismatch: the rebuilt input of round {round} differs from {input_digest} in its settlement"
+        );
         return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail)));
     };
 
@@ -236,9 +242,16 @@ fn rebuild(
         Err(problem) => return Ok(RebuildResult::Problem(problem)),
     };
 
-    let fault = part.fault.as_ref();
-    let call =
-        RebuiltCall { state: &state, settle: &settle, digest, row, inputs: &inputs, input, fault, queue: &queue };
+    let call = RebuiltCall {
+        state: &state,
+        settle: &settle,
+        policy_digest,
+        row,
+        inputs: &inputs,
+        input_digest,
+        fault: slot_record.fault.as_ref(),
+        queue: &queue,
+    };
     Ok(RebuildResult::Inputs(Box::new(call.view(&positions))))
 }
 
@@ -278,9 +291,9 @@ fn select_positions(
     Ok(positions)
 }
 
-fn not_called(slot: Slot, round: RoundId, part: Option<&SlotRecord>, suspect: bool) -> Problem {
-    let fault = part.and_then(|part| part.fault.as_ref()).map(|fault| fault.message.clone());
-    let why = match (part.and_then(|part| part.policy), fault) {
+fn not_called(slot: Slot, round: RoundId, slot_record: Option<&SlotRecord>, suspect: bool) -> Problem {
+    let fault = slot_record.and_then(|stored| stored.fault.as_ref()).map(|fault| fault.message.clone());
+    let why = match (slot_record.and_then(|stored| stored.policy), fault) {
         (None, _) => "the slot had no policy".to_string(),
         (Some(_), Some(fault)) => fault,
         (Some(_), None) if suspect => "the round was suspect, so no member was judged".into(),
@@ -293,10 +306,10 @@ fn not_called(slot: Slot, round: RoundId, part: Option<&SlotRecord>, suspect: bo
 struct RebuiltCall<'a> {
     state: &'a Cluster,
     settle: &'a Settle,
-    digest: Digest,
+    policy_digest: Digest,
     row: &'a PolicyRow,
     inputs: &'a Inputs,
-    input: Digest,
+    input_digest: Digest,
     /// Why the answer was discarded. The answer may still be stored.
     fault: Option<&'a Fault>,
     queue: &'a [NodeId],
@@ -314,7 +327,7 @@ impl RebuiltCall<'_> {
             round: round.number,
             slot: self.inputs.slot.name().into(),
             cluster: self.state.meta.cluster.to_string(),
-            policy: self.digest.to_string(),
+            policy: self.policy_digest.to_string(),
             component: self.row.component.to_string(),
             name: non_empty(&self.row.description.name).unwrap_or_default(),
             version: non_empty(&self.row.description.version).unwrap_or_default(),
@@ -324,7 +337,7 @@ impl RebuiltCall<'_> {
             engine: self.settle.engine.clone(),
             answers_wasi: self.row.description.answers_wasi,
             answers_clock: self.row.description.answers_clock,
-            input: self.input.to_string(),
+            input: self.input_digest.to_string(),
             now_ms: round.now_ms,
             elapsed_ms: round.elapsed_ms,
             interval_ms: round.interval_ms,
@@ -396,7 +409,7 @@ impl RebuiltCall<'_> {
         hex(part).to_string()
     }
 
-    /// The policy's memory after the call. The settlement contains only the difference.
+    /// The policy's memory after the call. The settlement contains only its XOR with the memory before the call.
     fn memory_after(&self) -> Option<Vec<u8>> {
         let delta = match self.inputs.slot {
             Slot::Ban => match &self.settle.ban.answer {

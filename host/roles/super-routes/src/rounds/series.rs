@@ -61,12 +61,13 @@ pub(crate) struct Window {
 }
 
 impl Window {
-    /// The borders of the buckets are fixed, so that a plot keeps its shape when rounds are added.
+    /// The number of a round's bucket. The borders are fixed, so that a plot keeps its shape when rounds are added.
     pub(crate) const fn bucket_of(self, round: RoundId) -> u64 {
         round.0.div_ceil(self.step)
     }
 
-    /// Visits the rounds with their buckets and without their columns, oldest first.
+    /// Calls `visit` with the bucket number and the record of each round in the window, oldest first. The records lack
+    /// the columns with one value per member.
     pub(crate) fn read(self, store: &Store, mut visit: impl FnMut(u64, RoundRecord)) -> Result<(), StoreError> {
         let last = store.rounds(None, 1)?.items.last().map_or(RoundId(0), |record| record.round);
         let mut after = RoundId(self.bucket_of(last).saturating_sub(self.limit) * self.step);
@@ -279,11 +280,12 @@ fn read_node_round(
     number: MemberNumber,
     positions: &mut PositionFinder,
 ) -> Result<NodeRound, StoreError> {
-    let at = record.members.binary_search(&number).ok();
+    // The record's columns and the settlement's measurements list the members in different orders.
+    let column_index = record.members.binary_search(&number).ok();
     let facts = record.facts_of(number);
 
-    let position = if at.is_some() { positions.find(group, store, record)? } else { None };
-    let measured = match position {
+    let settlement_position = if column_index.is_some() { positions.find(group, store, record)? } else { None };
+    let measured = match settlement_position {
         Some(position) => store.measurements(record.index, position)?,
         None => None,
     };
@@ -293,12 +295,12 @@ fn read_node_round(
         round: record.round.0,
         time_ms: record.now_ms,
         suspect: record.guard_result.is_suspect(),
-        queued: at.is_some(),
+        queued: column_index.is_some(),
         condition: facts.map_or(Condition::Out, |facts| facts.condition).name(),
         observation: facts.map(|facts| facts.observation.name()),
-        presence: at.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
+        presence: column_index.and_then(|at| Presence::from_code(*record.presence.get(at)?).name()),
         failed_check: record.has_failed_check(number),
-        points: at.and_then(|at| record.points.get(at).copied()),
+        points: column_index.and_then(|at| record.points.get(at).copied()),
         rtt_us: measured.and_then(|measured| measured.rtt_us),
         check_outcome: check.map(|check| check.verdict.outcome.name()),
         check_duration_us: check.map(|check| check.duration_us).filter(|us| *us > 0),
