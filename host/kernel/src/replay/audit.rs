@@ -138,9 +138,9 @@ pub struct Totals {
     pub operator_commands: u64,
     /// Claims from before feature level 5 that moved points. Their authors cannot be checked.
     pub claims: u64,
-    /// Such transfers.
+    /// Transfers from before feature level 5 that moved points.
     pub transfers: u64,
-    /// Such requests of owners.
+    /// Requests of owners from before feature level 5 that took effect.
     pub owner_requests: u64,
     /// Claims, transfers, requests of owners and approvals that took effect, and whose signatures are verified.
     pub signed_requests: u64,
@@ -167,7 +167,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    fn count_command(&mut self, command: &Command, outcome: &Outcome, is_verified: bool) {
+    fn count_command(&mut self, command: &Command, outcome: &Outcome, verifies_authors: bool) {
         self.commands += 1;
         if outcome.reply == Err(Rejection::Forged) {
             self.forgeries += 1;
@@ -182,7 +182,7 @@ impl Totals {
         let transfers = u64::from(matches!(command, Command::Transfer(_)) && moves_points(outcome));
         let requests =
             u64::from(matches!(command, Command::Owner(_) | Command::Approve(_)) && !outcome.events.is_empty());
-        if is_verified {
+        if verifies_authors {
             self.signed_requests += claims + transfers + requests;
         } else {
             self.claims += claims;
@@ -204,6 +204,7 @@ fn moves_points(outcome: &Outcome) -> bool {
 struct AnnouncedSettlement {
     index: LogIndex,
     settle: Settle,
+    /// Whether the settlement has passed its check, or is trusted without one.
     is_checked: bool,
 }
 
@@ -215,6 +216,7 @@ pub struct Auditor {
     /// The last two settlements, the latest first. A round opens after one of them.
     bases: VecDeque<Base>,
     announced: Option<AnnouncedSettlement>,
+    /// The derived statements, the latest first. Each is compared with the sealed one when that enters the log.
     statements: VecDeque<Statement>,
     may_skip_policies: bool,
     /// The last round that `totals` counts as skipped.
@@ -248,7 +250,7 @@ impl Auditor {
         self.trusted_until
     }
 
-    /// Whether the policies of the last settled round have given its recorded results here.
+    /// Whether the auditor has confirmed `round` by running its policies. `round` must be the last settled round.
     pub fn has_derived(&self, round: RoundId) -> bool {
         round > self.trusted_until && self.last_skipped != Some(round)
     }
@@ -288,51 +290,66 @@ impl Auditor {
             return Err(Stop::NewerLevel(meta.level));
         }
         if index <= meta.applied {
-            return Err(self.here(Difference::new("next log index", index, format!("more than {}", meta.applied))));
+            let difference = Difference::new("next log index", index, format!("more than {}", meta.applied));
+            return Err(self.at_last_command(difference));
         }
 
         self.check_announced(index, policies)?;
+        // A seal removes its records, so its verdicts are checked first. They matter only if the seal is accepted.
         let wrong_verdict = if let Command::Seal(seal) = command { self.wrong_verdict(seal, policies)? } else { None };
         let outcome = self.state.apply(index, command);
         self.totals.count_command(command, &outcome, self.state.has(Feature::AuthorSignatures));
 
         let is_accepted = outcome.reply.is_ok();
         if let Command::Settle(settle) = command {
-            // A rejected settlement, such as the late one of a former leader, has no effect and needs no check.
-            let effect = |settles: bool| if settles { "accepted" } else { "rejected" };
-            compare::value("settlement", &effect(self.is_announced(index, settle)), &effect(is_accepted))
-                .map_err(|found| found.at(settle.round, index))?;
-            if is_accepted {
-                self.note_settlement();
-            }
-        } else if is_accepted && matches!(command, Command::CreateCluster(_) | Command::Restore(_)) {
+            self.check_acceptance(index, settle, is_accepted)?;
+        }
+        if !is_accepted {
+            return Ok(outcome);
+        }
+
+        if matches!(command, Command::Settle(_)) {
+            self.note_settlement();
+        } else if matches!(command, Command::CreateCluster(_) | Command::Restore(_)) {
             self.bases = VecDeque::from([Base::of(&self.state)]);
-        } else if is_accepted && let Command::SealStatement(seal) = command {
+        } else if let Command::SealStatement(seal) = command {
             self.check_statement(&seal.signed.statement)?;
-        } else if is_accepted && let Some(found) = wrong_verdict {
+        } else if let Some(found) = wrong_verdict {
             return Err(found.at(self.state.meta.settled.next(), index));
         }
         Ok(outcome)
+    }
+
+    /// The derived state must accept the announced settlement, and reject any other, such as the late one of a former
+    /// leader. A rejected settlement has no effect, so its content needs no check.
+    fn check_acceptance(&self, index: LogIndex, settle: &Settle, is_accepted: bool) -> Result<(), Stop> {
+        let recorded = if self.is_announced(index, settle) { "accepted" } else { "rejected" };
+        let derived = if is_accepted { "accepted" } else { "rejected" };
+        compare::value("settlement", &recorded, &derived).map_err(|found| found.at(settle.round, index))
     }
 
     fn is_announced(&self, index: LogIndex, settle: &Settle) -> bool {
         self.announced.as_ref().is_some_and(|announced| announced.index == index && announced.settle == *settle)
     }
 
-    /// Checks the announced settlement, if the leader built it before it applied the command at `next`.
+    /// Checks the announced settlement once the auditor has reached the state from which the leader built it. `next`
+    /// is the log index of the command that the auditor is about to apply.
     fn check_announced(&mut self, next: LogIndex, policies: &mut dyn Policies) -> Result<(), Stop> {
         let Some(AnnouncedSettlement { index, settle, is_checked }) = &mut self.announced else { return Ok(()) };
-        if *is_checked || next <= settle.state_index && next < *index {
+        let is_too_early = next <= settle.state_index && next < *index;
+        if *is_checked || is_too_early {
             return Ok(());
         }
 
+        // The check counts in a copy, so that a command that is repeated after an error does not count twice.
         let mut totals = self.totals;
         let unavailable = settlement::check(&self.state, &self.bases, settle, policies, &mut totals);
         if let Some(why) = unavailable.map_err(|found| found.at(settle.round, *index))? {
             if !self.may_skip_policies {
                 return Err(Stop::PolicyUnavailable { round: settle.round, why });
             }
-            totals.skipped_rounds += u64::from(self.last_skipped.replace(settle.round) != Some(settle.round));
+            totals.skipped_rounds += u64::from(self.last_skipped != Some(settle.round));
+            self.last_skipped = Some(settle.round);
         }
 
         *is_checked = true;
@@ -360,8 +377,8 @@ impl Auditor {
         Ok(())
     }
 
-    /// Locates a difference at the last applied command.
-    fn here(&self, difference: Box<Difference>) -> Stop {
+    /// Gives a difference the last settled round and the log index of the last applied command.
+    fn at_last_command(&self, difference: Box<Difference>) -> Stop {
         difference.at(self.state.meta.settled, self.state.meta.applied)
     }
 }

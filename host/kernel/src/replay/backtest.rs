@@ -1,7 +1,8 @@
 //! Backtests: what a policy would have done over a cluster's history or an uptime trace.
 //!
-//! A [`Run`] is one policy in a [simulated](crate::replay::simulation) cluster of its own, and its [`Score`] is the
-//! result. Runs share nothing, so they can advance in parallel. [`signing`] compares verdicts on stored records instead.
+//! A [`Run`] is one policy in a [simulated](crate::replay::simulation) cluster of its own. The caller feeds it one
+//! [`Step`] at a time, and its [`Score`] is the result. Runs share nothing, so they can advance in parallel.
+//! [`signing`] compares verdicts on stored records instead.
 //!
 //! Invariant: the same steps and policies give the same score on any machine.
 
@@ -29,9 +30,10 @@ use crate::{Command, Digest, LogIndex, NodeId, Settings, State};
 pub enum Step {
     /// The next entry of history.
     Entry(LogIndex, Box<Command>),
-    /// The next round of the run's trace.
+    /// Settles the round of the trace that the run has already read, and reads the following one. The run reads one
+    /// round ahead, because nodes join one round before they are pinged.
     TraceRound {
-        /// The round after it, because nodes join one round before they are pinged. `None` at the end of the trace.
+        /// The round after the one that this step settles. `None` at the end of the trace.
         following: Option<TraceRound>,
     },
 }
@@ -56,8 +58,11 @@ pub struct Run {
 
 #[derive(Clone, Debug)]
 enum Cluster {
+    /// History with the decisions that the cluster really made. No policy runs.
     Recorded(Box<State>),
+    /// History with simulated decisions.
     Shadow(Box<Shadow>),
+    /// An uptime trace with simulated decisions.
     Trace(Box<TraceCluster>),
 }
 
@@ -106,8 +111,8 @@ impl Run {
         !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
     }
 
-    /// A copy that continues without the guard, if `next` is a suspect round. Until the first such round the guard makes
-    /// no difference, so one run serves for both cases.
+    /// A copy that continues without the guard; `None` unless `next` settles a suspect round. The guard makes no
+    /// difference before the first suspect round, so until then one run gives the results with and without it.
     pub fn fork_without_guard(&self, next: &Step) -> Option<Self> {
         let is_suspect = match (next, &self.cluster) {
             (Step::Entry(_, command), _) => {
@@ -120,6 +125,7 @@ impl Run {
             return None;
         }
 
+        // The recorded decisions were made with the guard, so the copy must simulate its own.
         let cluster = match self.cluster.clone() {
             Cluster::Recorded(state) => Cluster::Shadow(Box::new(Shadow::with_policies_of_log(*state))),
             simulated @ (Cluster::Shadow(_) | Cluster::Trace(_)) => simulated,
@@ -147,6 +153,7 @@ impl Run {
             (Cluster::Trace(cluster), Step::TraceRound { following }) => {
                 cluster.settle(following.as_ref(), self.rules, decide, &mut self.score);
             }
+            // The step concerns only records, or does not belong to this run's kind of input.
             _ => {}
         }
     }
@@ -159,7 +166,9 @@ fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
     let settled = real.meta.settled;
 
     // A hello proves that the member is up, even before its first ping.
-    let has_joined = hot.queue_state == QueueState::Queued && member.profile.hellos.0.next() == settled;
+    let (settled_at_last_hello, _) = member.profile.hellos;
+    let has_sent_hello_in_round = settled_at_last_hello.next() == settled;
+    let has_joined = hot.queue_state == QueueState::Queued && has_sent_hello_in_round;
     if hot.last_up == settled || has_joined {
         return Sighting::Up;
     }
@@ -167,11 +176,14 @@ fn recorded_sighting(real: &State, node: &NodeId) -> Sighting {
         return hot.presence.into();
     }
 
-    match member.ban(settled) {
-        _ if hot.left_at == settled || hot.queue_state == QueueState::OutOutdated => Sighting::Unknown,
-        Some(_) if !member.stays_away_after_ban(&real.meta) => Sighting::InRealBan,
-        Some(_) | None => Sighting::Down,
+    // The member is out of the queue, so nobody pings it. It may be up if it has only just left, or is outdated.
+    if hot.left_at == settled || hot.queue_state == QueueState::OutOutdated {
+        return Sighting::Unknown;
     }
+
+    // A ban explains the absence until the member has had time to return. Any other absent member is down.
+    let is_kept_out_by_ban = member.ban(settled).is_some() && !member.stays_away_after_ban(&real.meta);
+    if is_kept_out_by_ban { Sighting::InRealBan } else { Sighting::Down }
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
 //! Chooses the rounds of a dry run, which is a [shadow](super::shadow) of past rounds.
 //!
-//! A dry run shows what an activation would do. So it compares the candidate only with the active policy, and begins with
-//! memory that the active policy has built up. A candidate that misreads this memory then decides differently.
+//! A dry run shows what an activation would do, so it covers only rounds that the active policy has decided. The
+//! candidate begins with the memory that the active policy has built up, as after a real activation. If the candidate
+//! misreads that memory, its decisions differ in the dry run too.
 
 use crate::RoundId;
 
-/// A dry run with fewer rounds says that they are few.
+/// The result of a dry run with fewer rounds than this has a note that they are few.
 pub const FEW_ROUNDS: u64 = 30;
 
-/// The first round of a dry run, if the active policy has decided the rounds from `since` to `last`. `None` if those are none.
+/// The first round of a dry run, if the active policy has decided the rounds from `since` to `last`. `None` if it
+/// has decided no round yet.
 pub fn first_round(since: RoundId, last: RoundId, has_memory: bool) -> Option<RoundId> {
     if since > last {
         return None;

@@ -3,6 +3,9 @@
 //! A [simulation](crate::replay::simulation) settles rounds that have not happened. This works with every policy,
 //! because it needs no knowledge of its thresholds. Guard, guardrails, probation and maintenance apply as in a cluster.
 //!
+//! A [`Projection`] runs that simulation, and gives an [`Outlook`] for each member that stays away.
+//! [`AnnouncedWarnings`] decides which outlooks are new enough for a message.
+//!
 //! Invariant: nothing here changes the state.
 
 use alloc::collections::BTreeMap;
@@ -56,12 +59,12 @@ impl Outlook {
     /// The early warning for a member that is missing; `None` if the policy will neither suspend nor ban it.
     pub fn warning(&self) -> Option<Warning> {
         let future = self.describe_future()?;
-        let last = self.exclusions().next_back().filter(|last| self.strikes_count_misses(last));
-        let text = match (last, self.fails_check) {
-            (Some(last), true) => format!("{} of {} strikes; {future}", self.strikes, last.strikes),
-            (Some(last), false) => format!("{} of {} misses; {future}", self.strikes, last.strikes),
-            (None, true) => future,
-            (None, false) => format!("the node is missing; {future}"),
+        let limit = self.exclusions().next_back().filter(|last| self.strikes_count_misses(last));
+        let unit = if self.fails_check { "strikes" } else { "misses" };
+        let text = match limit {
+            Some(limit) => format!("{} of {} {unit}; {future}", self.strikes, limit.strikes),
+            None if self.fails_check => future,
+            None => format!("the node is missing; {future}"),
         };
         Some(Warning { text, causes: self.causes(), certificate: None })
     }
@@ -95,8 +98,8 @@ impl Outlook {
         if parts.is_empty() { None } else { Some(parts.join("; ")) }
     }
 
-    /// Some policies use strikes for a score. They count misses only if each miss adds one. During a hold, the misses go
-    /// beyond the policy's limit.
+    /// Whether each further miss adds one strike, so that a text such as "2 of 5 misses" is true. Some policies use
+    /// strikes as a score instead. During a hold, the misses go beyond the policy's limit.
     fn strikes_count_misses(&self, last: &Threshold) -> bool {
         self.held.is_none() && self.strikes > 0 && u32::from(self.strikes) + last.misses == u32::from(last.strikes)
     }
@@ -122,8 +125,8 @@ impl Outlook {
 }
 
 impl State {
-    /// Whether a member was down in the last round, and that counted. Only such members get an early warning: most
-    /// warnings to members that are back do not come true.
+    /// Whether a member was down in the last round, and the guard trusted that round. Only these members get an early
+    /// warning: most warnings to members that are back do not come true.
     pub fn is_missing(&self, member: &Member) -> bool {
         !self.meta.suspect && member.hot.queue_state == QueueState::Queued && member.hot.presence == Presence::Down
     }
@@ -174,8 +177,11 @@ impl Projection {
             let index = meta.applied;
             let now_ms = meta.settled_ms.saturating_add(meta.settings.interval_ms);
             let next = NextRound { index, report, now_ms, seed };
-            let outcome =
-                self.state.simulate_round(next, Rules::default(), &mut |inputs| inputs.run(Some(policy), None, "").0);
+            let outcome = self.state.simulate_round(next, Rules::default(), &mut |inputs| {
+                // Only the ban policy runs, because points do not matter for an outlook.
+                let (settlement, _) = inputs.run(Some(policy), None, "");
+                settlement
+            });
             let Some(record) = record(&outcome) else { break };
             if record.slots.iter().any(|slot| slot.fault.is_some()) {
                 break;
@@ -183,14 +189,15 @@ impl Projection {
 
             self.note_round(record, misses, now_ms.saturating_sub(start_ms), &mut outlooks);
             seed = Digest::of(&seed.0);
-            if self.away.is_empty() || self.state.slot(Slot::Ban).row.active != Some(self.policy) || !has_time() {
+            let has_policy_changed = self.state.slot(Slot::Ban).row.active != Some(self.policy);
+            if self.away.is_empty() || has_policy_changed || !has_time() {
                 break;
             }
         }
         outlooks
     }
 
-    /// Adds the results of a round to the outlooks.
+    /// Adds the results of a round to the outlooks, and drops the members from `away` that will not be judged again.
     fn note_round(&mut self, record: &RoundRecord, misses: u32, in_ms: u64, all: &mut BTreeMap<NodeId, Outlook>) {
         for (number, exception) in record.exceptions.iter().flatten() {
             if let Some(held) = exception.held_standing()
@@ -271,7 +278,7 @@ fn initial_outlook(member: &Member) -> Outlook {
     }
 }
 
-fn is_away(member: &Member) -> bool {
+fn is_in_outage(member: &Member) -> bool {
     member.hot.queue_state.is_queued() && member.hot.presence != Presence::Up
 }
 
@@ -286,7 +293,7 @@ pub struct AnnouncedWarnings(BTreeMap<NodeId, Standing>);
 impl AnnouncedWarnings {
     /// Forgets the members that are back, or have left the queue.
     pub fn end_outages(&mut self, state: &State) {
-        self.0.retain(|node, _| state.members.get(node).is_some_and(is_away));
+        self.0.retain(|node, _| state.members.get(node).is_some_and(is_in_outage));
     }
 
     /// Notes an outlook. Returns whether it is the first warning of this outage, or the first that foresees a ban.

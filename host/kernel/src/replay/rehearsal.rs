@@ -1,5 +1,6 @@
-//! Calls a staged policy once, with the observations of the last round and the members as they are now. That shows a
-//! config which is valid, but does not fit this cluster.
+//! Tries a staged ban or reward policy on the observations of the last round and on the present members. This finds a
+//! config that is valid but does not fit this cluster, and reports it as a [`Concern`]. [`signing`] does the same for a
+//! signing policy.
 
 pub mod signing;
 
@@ -20,7 +21,9 @@ pub const PAY_DAY_ROUND: u64 = 45_360_000;
 
 /// The inputs that a policy would get if it were activated, and the last round were repeated.
 #[derive(Clone, Debug)]
-pub struct Rehearsal(Inputs);
+pub struct Rehearsal {
+    inputs: Inputs,
+}
 
 /// A result that the operator probably does not want.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +56,7 @@ impl Rehearsal {
 
     /// The tariff that a reward policy would request.
     pub fn tariff(&self, policy: &dyn Policy) -> Result<Tariff, Fault> {
-        Ok(self.0.reward(policy).result?.tariff)
+        Ok(self.inputs.reward(policy).result?.tariff)
     }
 
     fn of_report(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
@@ -62,54 +65,58 @@ impl Rehearsal {
         copy.activate_candidate(row.slot, policy, row);
 
         let mut report = Report { round: state.meta.settled.next(), ..report.reorder(order, &state.queue) };
-        // A ban policy is rarely called in a suspect round. Its answers are certain, so only the misses are left out.
+        // A ban policy is rarely called in a suspect round, so the rehearsal treats the round as trusted. The pongs of
+        // a suspect round are certain and stay. Its misses are not, and become unknown.
         if report.guard_result.is_suspect() {
             report.guard_result.causes = 0;
             report.presence.iter_mut().filter(|code| **code != presence::UP).for_each(|code| *code = presence::UNKNOWN);
         }
 
         let now_ms = state.meta.settled_ms.saturating_add(state.meta.settings.interval_ms);
-        DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(Self)
+        DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(|inputs| Self { inputs })
     }
 
     pub fn run(&self, policy: &dyn Policy) -> Option<Concern> {
-        let result = if self.0.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) };
-        // A timeout may come from this machine.
+        let result = if self.inputs.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) };
         match result {
             Ok(concern) => concern,
             Err(fault) if fault.kind.is_deterministic() => Some(Concern::Fails(fault)),
+            // Any other fault, such as a timeout, may come from this machine and not from the policy.
             Err(_) => None,
         }
     }
 
     fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
-        let members = &self.0.members;
-        let excluded = count_excluded(&self.0.judge(policy).result?.standing);
-        let is_alarming = excluded * 2 > members.len() && excluded > count_excluded(&members.standing);
+        let members = &self.inputs.members;
+        let excluded = count_excluded(&self.inputs.judge(policy).result?.standing);
+        let excluded_before = count_excluded(&members.standing);
+        let is_alarming = excluded * 2 > members.len() && excluded > excluded_before;
         Ok(if is_alarming { Some(Concern::ExcludesMost { excluded, members: members.len() }) } else { None })
     }
 
     fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
-        let members = &self.0.members;
+        let members = &self.inputs.members;
         let rows = members.presence.iter().zip(&members.standing);
         let is_payable: Vec<bool> =
             rows.map(|(seen, standing)| *seen == presence::UP && !is_excluded(*standing)).collect();
 
-        let reward = self.0.reward(policy).result?;
+        let reward = self.inputs.reward(policy).result?;
         if pays_anyone(&reward, &is_payable) || self.saves_up(&reward, &is_payable) {
             return Ok(None);
         }
 
-        // A policy needs no memory to pay only on some days.
-        let mut pay_day = self.0.clone();
+        // A policy without memory may still pay only on some days, so it is called again on a sample pay day.
+        let mut pay_day = self.inputs.clone();
         pay_day.round.number = PAY_DAY_ROUND;
         pay_day.round.now_ms = PAY_DAY_MS;
-        // A fault is not one of the last round. The simulated rounds have a pay day too, and report it.
+        // A fault here is not reported, because concerns are about the last round. The simulated rounds have a pay day
+        // too, and report that fault.
         if pay_day.reward(policy).result.is_ok_and(|reward| pays_anyone(&reward, &is_payable)) {
             return Ok(None);
         }
 
-        Ok(Some(Concern::PaysNobody { payable: is_payable.iter().filter(|is| **is).count() }))
+        let payable = is_payable.iter().filter(|is_payable| **is_payable).count();
+        Ok(Some(Concern::PaysNobody { payable }))
     }
 
     /// Whether the policy has counted the round in the memory of a member that it could have paid.
@@ -117,8 +124,8 @@ impl Rehearsal {
         let row_bytes = reward.memory.len().checked_div(is_payable.len()).filter(|bytes| *bytes > 0);
         let Some(row_bytes) = row_bytes else { return false };
 
-        let rows = self.0.memory.chunks(row_bytes).zip(reward.memory.chunks(row_bytes));
-        rows.zip(is_payable).any(|((before, after), is)| *is && before != after)
+        let rows = self.inputs.memory.chunks(row_bytes).zip(reward.memory.chunks(row_bytes));
+        rows.zip(is_payable).any(|((before, after), is_payable)| *is_payable && before != after)
     }
 }
 

@@ -40,7 +40,7 @@ pub struct Shadow {
     pub(crate) simulated: State,
     tally: Tally,
     /// Members that differed after the tally was full, so that each is counted once.
-    unlisted: BTreeSet<NodeId>,
+    overflow: BTreeSet<NodeId>,
 }
 
 /// The differences between the two states so far.
@@ -181,7 +181,7 @@ impl Shadow {
             real,
             simulated,
             tally,
-            unlisted: BTreeSet::new(),
+            overflow: BTreeSet::new(),
         }
     }
 
@@ -271,10 +271,11 @@ impl Shadow {
     /// Applies a command other than a settlement to the simulation. Skips an operator's choice of a policy for the
     /// shadowed slot.
     fn apply_other(&mut self, index: LogIndex, command: &Command) {
+        // The real state has already met the command's condition. The tag of the simulated state may differ.
         let applicable = if let Command::OperateIf(conditional) = command {
             Some(Command::Operate(conditional.operate.clone()))
         } else if let Command::OperateOnce(once) = command {
-            // The simulation needs the key too, because a repetition must have no effect there either.
+            // The idempotency key stays, because a repeated request must have no effect in the simulation either.
             Some(Command::OperateOnce(OperateOnce { tag: None, ..(**once).clone() }.into()))
         } else if let Command::Claim(claim) = command {
             self.limit_claim(claim).map(Command::Claim)
@@ -286,8 +287,13 @@ impl Shadow {
             Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
             None => self.simulated.meta.applied = index,
         }
+        self.mirror_objection(command);
+    }
 
-        // The simulation refuses an objection of a member that it has not excluded, but the answer must find it.
+    /// Carries an owner's objection, and an operator's answer to it, over from the real state to the simulation.
+    fn mirror_objection(&mut self, command: &Command) {
+        // The simulation rejects the objection of a member that it has not excluded. The later answer still needs the
+        // objection, so the owner's data is copied.
         if let Command::Owner(request) = command
             && let Some(real) = self.real.members.get(&request.node)
             && let Some(member) = self.simulated.members.get_mut(&request.node)
@@ -295,7 +301,7 @@ impl Shadow {
             member.profile.owner.clone_from(&real.profile.owner);
         }
 
-        // The contested decision is a real one. If the answer ends it, the member's simulated standing ends too.
+        // An objection contests a real exclusion. If the answer lifts it, the simulated exclusion is lifted too.
         if let Some(Operation::AnswerObjection { node, accepted: true, .. }) = command.operation()
             && self.real.members.get(node).is_some_and(|real| real.hot.is_overridden && real.hot.standing.is_paid())
         {
@@ -303,8 +309,10 @@ impl Shadow {
         }
     }
 
+    /// Whether the command changes the policy of the shadowed slot, and so must not apply to the simulation.
     fn chooses_policy(&self, command: &Command) -> bool {
-        // Without the operator's acceptance, the same held moves would look like a difference between the policies.
+        // `AcceptMoves` names a slot too, but must apply. Otherwise moves that both states hold would stay held only in
+        // the simulation, and look like a difference between the policies.
         let operation = command.operation().filter(|operation| !matches!(operation, Operation::AcceptMoves(_)));
         self.policy.is_some() && operation.and_then(Operation::slot) == Some(self.slot)
     }
@@ -332,32 +340,37 @@ impl Shadow {
         let mut report = settle.report.reorder(order, &queue);
         self.simulated.complete_report(&mut report, &self.real);
         let next = NextRound { index, report, now_ms: settle.now_ms, seed };
-        let simulated = self.simulated.simulate_round(next, self.rules, &mut |inputs| {
-            let mut simulated = decide(inputs);
-            copy_machine_fault(&settle.ban, &mut simulated.ban);
-            copy_machine_fault(&settle.reward, &mut simulated.reward);
-            simulated
+        let simulated_outcome = self.simulated.simulate_round(next, self.rules, &mut |inputs| {
+            let mut decided = decide(inputs);
+            copy_machine_fault(&settle.ban, &mut decided.ban);
+            copy_machine_fault(&settle.reward, &mut decided.reward);
+            decided
         });
-
-        for (old, new) in outcome.replaced_keys() {
-            let row = self.tally.members.remove(&old);
-            self.tally.members.extend(row.map(|row| (new, row)));
-            if self.unlisted.remove(&old) {
-                self.unlisted.insert(new);
-            }
-        }
+        self.follow_replaced_keys(outcome);
 
         let real_round = SettledRound::of(outcome, order)?;
-        let simulated_round = SettledRound::of(&simulated, &queue)?;
-        let round = self.compare(&real_round, &simulated_round);
+        let simulated_round = SettledRound::of(&simulated_outcome, &queue)?;
+        let difference = self.compare(&real_round, &simulated_round);
         if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
-            self.tally.rollback_round = Some(round.round);
+            self.tally.rollback_round = Some(difference.round);
         }
-        Some((round, simulated))
+        Some((difference, simulated_outcome))
     }
 
-    /// Lets members join again, in the first round in which they are up, if their simulated ban has ended or if they were
-    /// removed only in the simulation. The log has no join for them, because they never left in reality.
+    /// Moves a member's differences to its new key, if the real settlement replaced the key.
+    fn follow_replaced_keys(&mut self, outcome: &Outcome) {
+        for (old, new) in outcome.replaced_keys() {
+            if let Some(row) = self.tally.members.remove(&old) {
+                self.tally.members.insert(new, row);
+            }
+            if self.overflow.remove(&old) {
+                self.overflow.insert(new);
+            }
+        }
+    }
+
+    /// Lets members that are up in this round join the simulation again, if their simulated ban has ended or only the
+    /// simulation has removed them. The log has no join for them, because they never left in reality.
     fn rejoin_members(&mut self, index: LogIndex, settle: &Settle, order: &[NodeId]) {
         let settled = self.simulated.meta.settled;
         let mut members = SortedLookup::new(self.simulated.members.iter());
@@ -370,7 +383,7 @@ impl Shadow {
         drop(members);
 
         for node in returning {
-            // A settlement queues a listed member again.
+            // A member from the operator's list needs no join, because the settlement queues it again.
             let Some(real) = self.real.members.get(node).filter(|real| !real.is_listed()) else { continue };
             if self.simulated.is_closed() && !self.simulated.members.contains_key(node) {
                 let terms = Terms { class: real.profile.class, owner: real.owner_key(), endpoint: None };
@@ -415,6 +428,7 @@ impl Shadow {
         let mut simulated_paid = SortedLookup::new(simulated.queue.iter().zip(&simulated.record.points));
         let mut real_members = SortedLookup::new(self.real.members.iter());
         let mut simulated_members = SortedLookup::new(self.simulated.members.iter());
+        // Visits each member of either state once, in ascending order of key.
         while let Some(node) = real_members.next_key().into_iter().chain(simulated_members.next_key()).min() {
             let real_points = Points(real_paid.get(&node).copied().unwrap_or_default());
             let simulated_points = Points(simulated_paid.get(&node).copied().unwrap_or_default());
@@ -425,16 +439,19 @@ impl Shadow {
             round.differing_points += u32::from(real_points != simulated_points);
             round.differing_standings += u32::from(!has_same_standing);
 
-            let known = self.tally.members.contains_key(&node);
-            if !known && real_points == simulated_points && has_same_standing {
-                continue;
-            }
-            if !known && self.tally.members.len() >= TALLY_MEMBERS {
-                self.tally.differing_members += u64::from(self.unlisted.insert(node));
-                continue;
+            // A member gets a row at its first difference. From then on, every round updates the row.
+            let has_row = self.tally.members.contains_key(&node);
+            if !has_row {
+                if real_points == simulated_points && has_same_standing {
+                    continue;
+                }
+                if self.tally.members.len() >= TALLY_MEMBERS {
+                    self.tally.differing_members += u64::from(self.overflow.insert(node));
+                    continue;
+                }
+                self.tally.differing_members += 1;
             }
 
-            self.tally.differing_members += u64::from(!known);
             let row = self.tally.members.entry(node).or_insert(MemberDifference {
                 first: round.round,
                 real: None,
@@ -460,7 +477,8 @@ fn may_rejoin(member: &Member, settled: RoundId) -> bool {
     member.hot.queue_state.is_out() && member.active_ban(settled).is_none()
 }
 
-/// A policy that a busy super could not run fails in the simulation too. Otherwise it would differ from itself.
+/// If the real call failed because of the machine, such as a timeout on a busy super, the same policy fails in the
+/// simulation too. Otherwise the shadow would report a difference between a policy and itself.
 fn copy_machine_fault<T>(real: &SlotDecision<T>, simulated: &mut SlotDecision<T>) {
     let was_called = !matches!(simulated.answer, Answer::NotCalled);
     if let Some(fault) = real.answer.fault().filter(|fault| !fault.kind.is_deterministic())

@@ -1,5 +1,8 @@
 //! Compares stored states and rows of history with derived ones, and names the first difference.
 //!
+//! The methods of [`Auditor`] are the entry points. Each free function that returns [`Compared`] is named after what
+//! it compares: a part of the data (`payout`, `rows`, `states`), or a shape (`value`, `column`, `list`, `fields`).
+//!
 //! Texts that the host writes for people are not compared, because their wording differs between releases.
 
 use alloc::boxed::Box;
@@ -70,15 +73,15 @@ impl Auditor {
     pub fn compare_rows(&self, stored: StoredRows, outcome: Outcome) -> Result<(), Stop> {
         let recorded = stored.without_texts();
         let mut derived = StoredRows::of(outcome).without_texts();
-        // The earliest data of feature level 6 lacks this count. No decision depends on it.
+        // The earliest data of feature level 6 lacks the count `left`. No decision depends on that count.
         if let (Some(RoundRecord { left: None, .. }), Some(round)) = (&recorded.round, &mut derived.round) {
             round.left = None;
         }
-        rows(&recorded, &derived, &self.state).map_err(|found| self.here(found))
+        rows(&recorded, &derived, &self.state).map_err(|found| self.at_last_command(found))
     }
 
-    /// Compares the stored rows of a payout with its derived summary. The state has that summary permanently, so this also
-    /// covers payouts that history no longer has.
+    /// Compares the stored rows of a payout with its derived summary. The state has that summary permanently, so this
+    /// also covers payouts that history no longer has.
     pub fn compare_payout(&self, derived: &Payout, rows: &[PayoutRow]) -> Result<(), Stop> {
         payout(derived, rows).map_err(|found| found.at(derived.round, derived.index))
     }
@@ -87,7 +90,7 @@ impl Auditor {
     pub fn compare_state(&self, stored: &State) -> Result<(), Stop> {
         states(stored, &self.state).map_err(|mut found| {
             found.subject = format!("stored state, {}", found.subject);
-            self.here(found)
+            self.at_last_command(found)
         })
     }
 }
@@ -102,6 +105,7 @@ fn payout(derived: &Payout, rows: &[PayoutRow]) -> Compared {
         }
     }
 
+    // Only a payout with a price has running sums of points in its rows.
     let sums = if derived.price.is_some() { points_before(rows) } else { Vec::new() };
     let wrong_sums = rows.iter().zip(sums).filter(|(row, sum)| row.points_before != *sum).count();
 
@@ -178,12 +182,12 @@ fn completed_meta(state: &State) -> Meta {
 }
 
 fn account(recorded: &State, derived: &State, key: NodeId) -> Compared {
-    let stored = recorded.holding(key);
-    let holding = derived.holding(key);
-    if stored != holding {
-        value("standing", &optional(stored.standing), &optional(holding.standing))?;
-        value("earned points", &stored.earned.0, &holding.earned.0)?;
-        value("balance of the wallet", &stored.wallet.0, &holding.wallet.0)?;
+    let recorded_holding = recorded.holding(key);
+    let derived_holding = derived.holding(key);
+    if recorded_holding != derived_holding {
+        value("standing", &optional(recorded_holding.standing), &optional(derived_holding.standing))?;
+        value("earned points", &recorded_holding.earned.0, &derived_holding.earned.0)?;
+        value("balance of the wallet", &recorded_holding.wallet.0, &derived_holding.wallet.0)?;
     }
 
     fields("wallet", &recorded.wallets.get(&key), &derived.wallets.get(&key))?;
@@ -246,11 +250,6 @@ fn list<T: PartialEq + Debug>(
 /// Compares two structures, and names the first field that differs. The name comes from the debug output, so a new
 /// field needs no code here.
 pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived: &T) -> Compared {
-    fn split(line: &str) -> (Option<&str>, &str) {
-        let line = line.trim().trim_end_matches([',', '(', '{', ' ']);
-        line.split_once(": ").map_or((None, line), |(name, value)| (Some(name), value))
-    }
-
     if recorded == derived {
         return Ok(());
     }
@@ -258,7 +257,10 @@ pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived:
     let recorded = format!("{recorded:#?}");
     let derived = format!("{derived:#?}");
     let mut field = None;
-    for ((_, recorded), (name, derived)) in recorded.lines().map(split).zip(derived.lines().map(split)) {
+    for (recorded_line, derived_line) in recorded.lines().zip(derived.lines()) {
+        let (_, recorded) = split_debug_line(recorded_line);
+        let (name, derived) = split_debug_line(derived_line);
+        // A line without a name, such as an element of a list, belongs to the last named field.
         field = name.or(field);
         if recorded != derived {
             let subject = field.map_or_else(|| subject.into(), |field| format!("{subject}, field `{field}`"));
@@ -266,6 +268,12 @@ pub(super) fn fields<T: PartialEq + Debug>(subject: &str, recorded: &T, derived:
         }
     }
 
-    // The debug output shortens keys and digests.
+    // The values differ but print alike, because the debug output shortens keys and digests.
     Err(Difference::new(subject, "one key or digest", "another"))
+}
+
+/// Splits a line of debug output, such as `strikes: 3,`, into the field's name, if it has one, and the value.
+fn split_debug_line(line: &str) -> (Option<&str>, &str) {
+    let line = line.trim().trim_end_matches([',', '(', '{', ' ']);
+    line.split_once(": ").map_or((None, line), |(name, value)| (Some(name), value))
 }

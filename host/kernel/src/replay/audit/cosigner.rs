@@ -41,8 +41,8 @@ impl Checkpoint {
     }
 }
 
-/// That a validator has stopped signing. It stores this, because a restore ends its checkpoint, and the supers' operator
-/// could otherwise overrule it.
+/// A record that a validator has stopped signing. The validator stores it, because a restore makes the checkpoint
+/// invalid. Without this record, the supers' operator could overrule the validator with a restore.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Refusal {
     #[n(0)]
@@ -50,10 +50,10 @@ pub struct Refusal {
     /// The validator has not got beyond this round.
     #[n(1)]
     pub round: RoundId,
-    /// Whether it has found a wrong result, and not only a gap in history.
+    /// Whether the validator has found a wrong result, and not only a gap in history.
     #[n(2)]
     pub is_difference: bool,
-    /// What its operator had accepted at that time.
+    /// The validator's `statements.accept_until_round` when it stopped signing.
     #[n(3)]
     accepted: RoundId,
 }
@@ -61,10 +61,11 @@ pub struct Refusal {
 /// What a stored [`Refusal`] means at a start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalState {
-    /// It ends when the validator gets beyond its round.
+    /// The refusal ends when the validator gets beyond the refusal's round.
     Open,
-    /// A restore has made that impossible, so only the validator's operator can end it.
+    /// The cluster was restored since, so only the validator's operator can end the refusal.
     Final,
+    /// The operator has consented, or the validator belongs to another cluster.
     Ended,
 }
 
@@ -81,9 +82,10 @@ impl Refusal {
 
     /// A restore can lower the number of the round, so any new value of `accepted` is the operator's consent.
     pub fn state(&self, cluster: &ClusterId, accepted: RoundId) -> RefusalState {
+        let has_consent = accepted != self.accepted && accepted > RoundId(0);
         if *cluster == self.cluster {
             RefusalState::Open
-        } else if cluster.id != self.cluster.id || accepted != self.accepted && accepted > RoundId(0) {
+        } else if cluster.id != self.cluster.id || has_consent {
             RefusalState::Ended
         } else {
             RefusalState::Final
@@ -99,6 +101,7 @@ pub struct Cosigner {
     /// The statement that the state from the super must lead to; `None` once it has.
     anchor: Option<Statement>,
     checkpoint: Option<Checkpoint>,
+    /// The latest derived statements, oldest first; at most [`OPEN_STATEMENTS`].
     statements: VecDeque<Statement>,
     /// The number of payouts at the last settlement.
     payouts: usize,
@@ -123,9 +126,13 @@ impl Cosigner {
         let checked = checkpoint.as_ref().map_or(RoundId(0), |checkpoint| checkpoint.statement.round);
 
         let anchor = match (&checkpoint, sealed.filter(|sealed| is_ahead(&sealed.statement))) {
+            // Without a checkpoint, the validator has only the sealed statement to compare with.
             (None, sealed) => sealed.map(|sealed| sealed.statement),
+            // The operator has accepted a round after both the checkpoint and the super's state.
             (Some(_), _) if accepted > checked.max(state.meta.settled) => None,
+            // The normal case: the log leads from the super's state to the checkpoint.
             (Some(own), _) if is_ahead(&own.statement) => Some(own.statement.clone()),
+            // The state is too late for the checkpoint, but validators of the checkpoint signed a later statement.
             (Some(own), Some(sealed)) if own.trusts(&sealed) => Some(sealed.statement),
             (Some(_), _) => return Err(Stop::Gap { checked }),
         };
@@ -174,28 +181,34 @@ impl Cosigner {
             return Ok(());
         }
 
-        // A cluster that loses a payout must lose a round of the checkpoint too, which a restarted validator still knows.
         let payouts = self.state().payouts.len();
         let has_new_payout = payouts != self.payouts;
         self.payouts = payouts;
 
         self.check_anchor(index)?;
-        let state = self.auditor.state();
-        if self.anchor.is_some() || round <= self.auditor.trusted_until || state.meta.cluster != self.cluster {
-            return Ok(());
+        let has_checked_round = self.anchor.is_none() && round > self.auditor.trusted_until;
+        if has_checked_round && self.state().meta.cluster == self.cluster {
+            self.note_checked_round(round, has_new_payout);
         }
+        Ok(())
+    }
 
+    /// Offers the round's statement, if one is due, and renews the checkpoint if necessary.
+    ///
+    /// A new payout always renews the checkpoint. A cluster that loses the payout then loses the checkpoint's round
+    /// too, which the validator detects even after a restart.
+    fn note_checked_round(&mut self, round: RoundId, has_new_payout: bool) {
+        let state = self.auditor.state();
         let due = self.auditor.statements.front().filter(|statement| statement.round == round);
-        let is_recent =
-            self.checkpoint.as_ref().is_some_and(|own| round.since(own.statement.round) < CHECKPOINT_ROUNDS);
-        if due.is_some() || has_new_payout || !is_recent {
+        let is_checkpoint_old =
+            self.checkpoint.as_ref().is_none_or(|own| round.since(own.statement.round) >= CHECKPOINT_ROUNDS);
+        if due.is_some() || has_new_payout || is_checkpoint_old {
             let statement = due.cloned().unwrap_or_else(|| StatementTree::of(state).statement);
             self.checkpoint = Some(Checkpoint { statement, validators: state.validators.keys().into_iter().collect() });
         }
 
         self.statements.extend(due.cloned());
         self.statements.drain(..self.statements.len().saturating_sub(OPEN_STATEMENTS));
-        Ok(())
     }
 
     /// Compares the state with the anchor and removes the anchor, if the command at `index` has settled its round.

@@ -1,4 +1,7 @@
 //! Derives a settlement from its signed partial reports, and compares it with the leader's.
+//!
+//! [`check`] has two steps. It merges the partial reports again and compares the merged report. Then it calls the ban
+//! and the reward policy again and compares their decisions.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -51,13 +54,7 @@ pub(super) fn check(
     totals: &mut Totals,
 ) -> Result<Option<String>, Box<Difference>> {
     value("log index of the policies' input", &settle.state_index, &state.meta.applied)?;
-
-    // Only the partial reports name the round's base. Without any, the settlement must fit one of the possible bases.
-    let first = settle.partials.first().and_then(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
-    let named = first.map(|partial| partial.open.base);
-    let candidates = bases.iter().filter(|base| named.is_none_or(|named| named == base.round));
-    let merged = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
-    merged.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named), state.meta.settled)))?;
+    check_report_with_any_base(state, bases, settle)?;
 
     for seat in &settle.report.seats {
         let is_missing = !seat.reported && state.meta.seats.iter().any(|row| row.seat == seat.seat);
@@ -67,6 +64,15 @@ pub(super) fn check(
     totals.rounds += 1;
 
     check_decisions(state, settle, policies, totals)
+}
+
+/// Only the partial reports name the round's base. A settlement without any must fit one of the possible bases.
+fn check_report_with_any_base(state: &State, bases: &VecDeque<Base>, settle: &Settle) -> Compared {
+    let first = settle.partials.first().and_then(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
+    let named_base = first.map(|partial| partial.open.base);
+    let candidates = bases.iter().filter(|base| named_base.is_none_or(|named| named == base.round));
+    let compared = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
+    compared.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named_base), state.meta.settled)))
 }
 
 fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
@@ -88,10 +94,13 @@ fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
 
     check_holdings(base, &partials)?;
     let derived = merge::merge(state, &open, &base.queue, &partials);
-    if derived == settle.report
-        || !state.has(Feature::UnconfirmedSilence)
-            && first_merge::merge(state, &open, &base.queue, partials) == settle.report
-    {
+    if derived == settle.report {
+        return Ok(());
+    }
+
+    // Below this feature level, the leader may have run a release with the legacy merge.
+    let allows_legacy_merge = !state.has(Feature::UnconfirmedSilence);
+    if allows_legacy_merge && first_merge::merge(state, &open, &base.queue, partials) == settle.report {
         return Ok(());
     }
     compare_reports(&settle.report, &derived, &state.queue)
@@ -107,10 +116,12 @@ fn invalid_report(signer: &NodeId, why: &dyn ToString) -> Box<Difference> {
 fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
     let Some(derived) = base.holdings_digest else { return Ok(()) };
     let signed = partials.iter().filter_map(|partial| partial.holdings_digest);
-    signed.filter(|digest| *digest != derived).nth(base.seats.len() / 2).map_or(Ok(()), |recorded| {
-        let subject = format!("digest of the balances that the supers signed after round {}", base.round);
-        Err(Difference::new(&subject, recorded, derived))
-    })
+    let mut differing = signed.filter(|digest| *digest != derived);
+    let largest_minority = base.seats.len() / 2;
+    let Some(recorded) = differing.nth(largest_minority) else { return Ok(()) };
+
+    let subject = format!("digest of the balances that the supers signed after round {}", base.round);
+    Err(Difference::new(&subject, recorded, derived))
 }
 
 fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Compared {
@@ -142,6 +153,7 @@ fn guard_verdict(report: &Report) -> &'static str {
     if report.guard_result.is_suspect() { "suspect" } else { "trusted" }
 }
 
+/// Calls both policies again and compares their decisions. Returns the cause if a policy cannot run here.
 fn check_decisions(
     state: &State,
     settle: &Settle,
@@ -189,7 +201,8 @@ struct Calls<'a> {
 }
 
 impl Calls<'_> {
-    /// The policy to call. If the call is not repeated, only its input is checked.
+    /// The policy to call again. `None` if no call is due, the leader recorded no decision, or the policy cannot run
+    /// here. In the last two cases, this checks only the input of the call.
     fn prepare<T>(
         &mut self,
         slot: Slot,

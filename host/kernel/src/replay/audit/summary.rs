@@ -1,7 +1,8 @@
 //! What happened to the points in an audited history, and how much of each payout the audit has derived.
 //!
-//! A member's *underived* points are those that it had at the start, those of rounds that were not derived, and those that a
-//! restore has issued again. Points leave a balance in the order in which they came, so these are counted as paid first.
+//! Points are *derived* if the audit has confirmed them from the log. A member's *underived* points are the others: its
+//! balance at the start, rewards of rounds whose policies did not run here, and points that a restore has issued again.
+//! Points leave a balance in the order in which they came, so the underived ones count as paid first.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -65,8 +66,9 @@ impl PointFlows {
 /// The points that one member got from compensations, or from restores.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// Its key and its name at the last of them.
+    /// The member's key at its last grant.
     pub node: NodeId,
+    /// The member's name at its last grant.
     pub name: String,
     pub points: Points,
 }
@@ -94,6 +96,7 @@ struct ClosedPayout {
     lacks_rounds: bool,
 }
 
+/// The movements of points and the restores in an audited history. [`Summary::add`] takes each command in turn.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
     /// The cluster's time at the start, ms since 1970.
@@ -105,6 +108,7 @@ pub struct Summary {
     pub restores: Vec<RestoreSummary>,
     /// When validators reported rounds that the cluster lacks, ms since 1970.
     pub missing_rounds_ms: Vec<u64>,
+    /// The underived points that are still in each member's balance.
     underived: BTreeMap<MemberNumber, Points>,
     payouts: BTreeMap<u32, ClosedPayout>,
     /// The end of the last payout's period, ms since 1970.
@@ -134,7 +138,7 @@ impl Summary {
         self.payouts.get(&payout.number).map_or(Points::ZERO, |closed| closed.derived)
     }
 
-    /// Whether the payout was closed in the audited history, and has points of its own period from before that.
+    /// Whether the payout was closed in the audited history, but pays for rounds of its period that precede the audit.
     pub fn lacks_rounds_of(&self, payout: &Payout) -> bool {
         self.payouts
             .get(&payout.number)
@@ -159,25 +163,34 @@ impl Summary {
             self.add_losses(outcome, state);
         }
 
+        // If the command closes a payout, its lines of the ledger are the rows of that payout.
         let mut closing = ClosedPayout::default();
         for write in &outcome.writes {
             if let RowWrite::Round(record) = write {
                 self.add_round(record, is_derived);
             } else if let RowWrite::Line(line) = write {
-                self.add_line(line, is_recovery, state, &mut closing);
+                self.flows.add_line(line, is_recovery);
+                self.debit_payer(line, state, &mut closing);
+                self.credit_receiver(line, state, is_recovery);
             }
         }
 
-        let is_close = outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..)));
-        if let Some(payout) = state.payouts.values().next_back().filter(|_| is_close) {
-            // A restore takes the rows of a payout as it finds them.
-            if is_recovery {
-                closing.derived = Points::ZERO;
-            }
-            closing.lacks_rounds = !is_recovery && !self.starts_with_creation && self.paid_until_ms < self.from_ms;
-            self.paid_until_ms = payout.end_ms();
-            self.payouts.insert(payout.number, closing);
+        let closes_payout = outcome.writes.iter().any(|write| matches!(write, RowWrite::PayoutRows(..)));
+        if closes_payout && let Some(payout) = state.payouts.values().next_back() {
+            self.add_payout(payout, closing, is_recovery);
         }
+    }
+
+    fn add_payout(&mut self, payout: &Payout, mut closed: ClosedPayout, is_recovery: bool) {
+        if is_recovery {
+            // A restore copies the rows of a payout, so the audit has derived none of their points.
+            closed.derived = Points::ZERO;
+        } else {
+            let period_precedes_audit = self.paid_until_ms < self.from_ms;
+            closed.lacks_rounds = period_precedes_audit && !self.starts_with_creation;
+        }
+        self.paid_until_ms = payout.end_ms();
+        self.payouts.insert(payout.number, closed);
     }
 
     /// Restores below feature level 6 have no report.
@@ -203,9 +216,9 @@ impl Summary {
             if let RowWrite::Attachment(_, Some(row)) = write
                 && let Attachment::Differences(list) = &**row
             {
-                list.iter()
-                    .filter(|it| !it.is_applied)
-                    .for_each(|it| *restore.lost.entry(it.subject).or_default() += 1);
+                for difference in list.iter().filter(|it| !it.is_applied) {
+                    *restore.lost.entry(difference.subject).or_default() += 1;
+                }
             }
         }
     }
@@ -218,33 +231,35 @@ impl Summary {
             } else {
                 self.flows.rewards = self.flows.rewards.plus(points);
                 if !is_derived {
-                    add(&mut self.underived, *member, points);
+                    add_points(&mut self.underived, *member, points);
                 }
             }
         }
     }
 
-    fn add_line(&mut self, line: &LedgerLine, is_recovery: bool, state: &State, closing: &mut ClosedPayout) {
-        let points = line.points;
-        self.flows.add_line(line, is_recovery);
-
-        if let Some((_, payer)) = member_of(state, line.from) {
-            let number = payer.profile.summary().number;
-            let underived = self.take_underived(number, points);
-            if line.to == Account::Paid {
-                closing.derived = closing.derived.plus(points.minus(underived));
-                add(&mut closing.underived, number, underived);
-            }
+    /// Takes a line's points from the member that pays them, if any. A row of a payout is also added to `closing`.
+    fn debit_payer(&mut self, line: &LedgerLine, state: &State, closing: &mut ClosedPayout) {
+        let Some((_, payer)) = member_of(state, line.from) else { return };
+        let number = payer.profile.summary().number;
+        let underived = self.take_underived(number, line.points);
+        if line.to == Account::Paid {
+            closing.derived = closing.derived.plus(line.points.minus(underived));
+            add_points(&mut closing.underived, number, underived);
         }
+    }
 
+    /// Adds a line's points to the underived points and the grants of the member that receives them, if any.
+    fn credit_receiver(&mut self, line: &LedgerLine, state: &State, is_recovery: bool) {
+        let points = line.points;
         let Some((node, receiver)) = member_of(state, line.to) else { return };
         let number = receiver.profile.summary().number;
         if line.from == Account::Paid {
+            // A returned row brings its underived points back. The reason of its line is the name of the payout.
             let closed = state.payout(&line.reason).and_then(|payout| self.payouts.get_mut(&payout.number));
             let underived = closed.map_or(points, |closed| closed.underived.remove(&number).unwrap_or_default());
-            add(&mut self.underived, number, underived);
+            add_points(&mut self.underived, number, underived);
         } else if is_recovery || line.from != Account::Treasury {
-            add(&mut self.underived, number, points);
+            add_points(&mut self.underived, number, points);
         }
 
         if line.from == Account::Treasury {
@@ -271,7 +286,7 @@ fn member_of(state: &State, account: Account) -> Option<(NodeId, &Member)> {
     }
 }
 
-fn add(sums: &mut BTreeMap<MemberNumber, Points>, member: MemberNumber, points: Points) {
+fn add_points(sums: &mut BTreeMap<MemberNumber, Points>, member: MemberNumber, points: Points) {
     if points > Points::ZERO {
         let sum = sums.entry(member).or_default();
         *sum = sum.plus(points);
@@ -305,7 +320,7 @@ mod tests {
             self.apply(testing::operate(operation, "test", self.world.now_ms));
         }
 
-        /// Settles a round, and closes a payout. Returns its derived points, all its points, and whether it lacks rounds.
+        /// Settles a round and closes a payout. Returns its derived and total points, and whether it lacks rounds.
         fn pay(&mut self, name: &str) -> (i64, i64, bool) {
             self.world.now_ms += 10_000;
             self.apply(Command::Settle(self.world.settlement(&SimulatedRound::default()).into()));

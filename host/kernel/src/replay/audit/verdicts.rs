@@ -1,5 +1,5 @@
-//! Evaluates a sealed batch again, if its policy reads the facts about authors. Validators get these facts from the leader,
-//! and cannot verify them before they sign. Re-execution derives them from the log.
+//! Evaluates a sealed batch again, if its policy reads the facts about authors. Validators get these facts from the
+//! leader, and cannot verify them before they sign. Re-execution derives them from the log.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -27,6 +27,7 @@ impl Auditor {
         }
 
         let review = Review { config: &row.config, context: batch.context(), records: &contents.reviewed(batch) };
+        // The outer error is a policy that cannot be loaded. The inner error is a fault of its call.
         let why = match policies.get(state, batch.policy).map(|policy| compare(&*policy, &review, &seal.codes)) {
             Ok(Ok(difference)) => {
                 self.totals.policy_calls += 1;
@@ -43,17 +44,23 @@ impl Auditor {
         if !self.may_skip_policies {
             return Err(Stop::PolicyUnavailable { round, why });
         }
-        self.totals.skipped_rounds += u64::from(self.last_skipped.replace(round) != Some(round));
+        self.totals.skipped_rounds += u64::from(self.last_skipped != Some(round));
+        self.last_skipped = Some(round);
         Ok(None)
     }
 }
 
+/// Runs the policy on the batch, and returns the first record whose sealed code it does not confirm.
 fn compare(policy: &dyn Policy, review: &Review<'_>, sealed: &[u16]) -> Result<Option<Box<Difference>>, Fault> {
     let derived = review_checked(policy, review).result?;
     for (record, (&sealed, derived)) in review.records.iter().zip(sealed.iter().zip(derived)) {
-        // Validators have lower limits. If the policy failed there, they have evaluated each record alone.
+        if sealed == derived || sealed == POLICY_FAULT {
+            continue;
+        }
+
+        // Validators have lower limits. If the policy failed there on the batch, they evaluated each record alone.
         let alone = Review { records: core::slice::from_ref(record), ..*review };
-        if sealed != derived && sealed != POLICY_FAULT && review_checked(policy, &alone).result? != [sealed] {
+        if review_checked(policy, &alone).result? != [sealed] {
             let subject = format!("code from the signing policy for record {}", record.sequence);
             return Ok(Some(Difference::new(&subject, sealed, derived).about(Some(&record.author))));
         }

@@ -1,4 +1,4 @@
-//! Which members a candidate treats differently than the baseline.
+//! Compares the scores of two runs, to find the members that a candidate policy treats differently than the baseline.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -49,6 +49,8 @@ impl ChangedMember<'_> {
         [Standing::Banned, Standing::Suspended, Standing::Warned].into_iter().find_map(|it| self.first_difference(it))
     }
 
+    /// Pairs the member's stays with `standing` in both runs, in the order of time. Returns the harsher stay of the
+    /// first pair that differs. Any stay is harsher than a missing one.
     fn first_difference(&self, standing: Standing) -> Option<WorstStanding> {
         let mut of_baseline = self.baseline.stays.iter().filter(|stay| stay.standing == standing);
         let mut of_candidate = self.candidate.stays.iter().filter(|stay| stay.standing == standing);
@@ -95,26 +97,29 @@ impl<'a> Comparison<'a> {
         let mut this = Self::default();
         let only_in_baseline = baseline.members().filter(|(node, _)| candidate.member(node).is_none());
         for (node, _) in candidate.members().chain(only_in_baseline) {
-            let [candidate, baseline] =
-                [candidate, baseline].map(|score| score.member(node).map(Cow::Borrowed).unwrap_or_default());
-            let side = match (candidate.first_exclusion.is_some(), baseline.first_exclusion.is_some()) {
+            let candidate = candidate.member(node).map(Cow::Borrowed).unwrap_or_default();
+            let baseline = baseline.member(node).map(Cow::Borrowed).unwrap_or_default();
+            let exclusion = match (candidate.first_exclusion.is_some(), baseline.first_exclusion.is_some()) {
                 (true, false) => Some(DifferenceKind::NewlyExcluded),
                 (false, true) => Some(DifferenceKind::Spared),
                 _ => None,
             };
+            // The lower sum proves nothing if it lacks rounds in which nobody pinged the member.
             let pay = match candidate.points.cmp(&baseline.points) {
                 Ordering::Less if candidate.unseen_ms == 0 => Some(DifferenceKind::PaidLess),
                 Ordering::Greater if baseline.unseen_ms == 0 => Some(DifferenceKind::PaidMore),
                 Ordering::Less | Ordering::Greater | Ordering::Equal => None,
             };
 
-            this.newly_excluded += u64::from(side == Some(DifferenceKind::NewlyExcluded));
-            this.spared += u64::from(side == Some(DifferenceKind::Spared));
+            this.newly_excluded += u64::from(exclusion == Some(DifferenceKind::NewlyExcluded));
+            this.spared += u64::from(exclusion == Some(DifferenceKind::Spared));
             this.paid_less += u64::from(pay == Some(DifferenceKind::PaidLess));
             this.paid_more += u64::from(pay == Some(DifferenceKind::PaidMore));
 
-            let differs = (candidate.excluded_ms, candidate.bans.total) != (baseline.excluded_ms, baseline.bans.total);
-            if let Some(change) = side.or(pay).or(differs.then_some(DifferenceKind::ExcludedDifferently)) {
+            let is_excluded_differently =
+                candidate.excluded_ms != baseline.excluded_ms || candidate.bans.total != baseline.bans.total;
+            let extent = is_excluded_differently.then_some(DifferenceKind::ExcludedDifferently);
+            if let Some(change) = exclusion.or(pay).or(extent) {
                 this.members.push(ChangedMember { node: *node, change, baseline, candidate });
             }
         }

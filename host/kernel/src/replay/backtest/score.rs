@@ -1,4 +1,7 @@
 //! The result of a run: what the policy decided, and what became of the members that it excluded.
+//!
+//! A [`Score`] has one row for each member, a [`MemberScore`], and [`Sample`]s for plots. An exclusion stays *open*
+//! until a [`Sighting`] of the member shows whether it came back. [`Exclusions`] counts these results.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -14,9 +17,10 @@ use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, R
 const MAX_SAMPLES: u64 = 1_000;
 /// Most stays of one standing that are stored for a member. The last one also counts the rounds of all later ones.
 const MAX_STAYS: usize = 32;
+/// In `Score::row_of_number`, marks a member number that has no row yet.
 const NO_ROW: u32 = u32::MAX;
 
-/// What the source knows about a node in a round, even if the simulated cluster does not ping it.
+/// What the history or the trace knows about a node in a round, even if the simulated cluster does not ping it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sighting {
     Up,
@@ -43,9 +47,9 @@ pub struct Exclusions {
     pub total: u64,
     /// The member was up at the exclusion, or within [`Score::soon_ms`] after it.
     pub back_soon: u64,
-    /// The member was still down after that time, and up later.
+    /// The member was still down after `soon_ms`, and up later.
     pub back_later: u64,
-    /// The member was still down after that time, and never up again.
+    /// The member was still down after `soon_ms`, and never up again.
     pub never_back: u64,
 }
 
@@ -82,15 +86,22 @@ pub struct MemberScore {
     pub excluded_up_ms: u64,
     /// Time in which the member was not pinged because of a real ban. Its simulated points for it are unknown.
     pub unseen_ms: u64,
-    /// Time in a suspension while nobody observed the member. An answer might have ended the suspension, so this time is
-    /// not a part of `excluded_ms`.
+    /// Time in a suspension while nobody observed the member. An answer might have ended the suspension, so this time
+    /// is not a part of `excluded_ms`.
     pub unseen_suspended_ms: u64,
     /// The first round that the member ended excluded, with the reason.
     pub first_exclusion: Option<(RoundId, String)>,
     /// Its first warnings, suspensions and bans, in the order of time.
     pub(super) stays: Vec<Stay>,
-    /// Exclusions without a result yet: the standing, and the last time that counts as soon.
-    open: Vec<(Standing, u64)>,
+    open: Vec<OpenExclusion>,
+}
+
+/// A suspension or ban after which it is not yet known whether the member is back soon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct OpenExclusion {
+    standing: Standing,
+    /// The last time at which a return counts as soon.
+    soon_until_ms: u64,
 }
 
 /// Consecutive rounds that a member ended with one standing.
@@ -108,9 +119,9 @@ pub(super) struct Stay {
 enum Awaited {
     /// The member has been up since its last exclusion.
     Nothing,
-    /// The member counts as never back.
+    /// The member counts as never back, so only a sighting as up changes its results.
     Return,
-    /// An exclusion has no result yet.
+    /// An exclusion is open, so any sighting can decide it.
     Any,
 }
 
@@ -131,17 +142,24 @@ impl MemberScore {
     /// Adds a sighting of a member that has not been up since its last exclusion.
     fn note_sighting(&mut self, sighting: Sighting, now_ms: u64) -> Awaited {
         let Self { open, bans, suspensions, .. } = self;
-        open.retain(|(standing, soon_until_ms)| {
-            let exclusions = if *standing == Standing::Banned { &mut *bans } else { &mut *suspensions };
-            match sighting {
-                // After that time the result is unknown: the member may have been back while nobody looked.
-                Sighting::Up => exclusions.back_soon += u64::from(now_ms <= *soon_until_ms),
-                Sighting::Down if now_ms >= *soon_until_ms => exclusions.never_back += 1,
-                Sighting::Down | Sighting::Unknown | Sighting::InRealBan => return true,
-            }
-            false
+        open.retain(|exclusion| {
+            let counts = if exclusion.standing == Standing::Banned { &mut *bans } else { &mut *suspensions };
+            let is_decided = match sighting {
+                Sighting::Up => {
+                    // A later sighting leaves the result unknown: the member may have been back while nobody looked.
+                    counts.back_soon += u64::from(now_ms <= exclusion.soon_until_ms);
+                    true
+                }
+                Sighting::Down if now_ms >= exclusion.soon_until_ms => {
+                    counts.never_back += 1;
+                    true
+                }
+                Sighting::Down | Sighting::Unknown | Sighting::InRealBan => false,
+            };
+            !is_decided
         });
 
+        // The member is back after all, so its exclusions that counted as `never_back` become `back_later`.
         if sighting == Sighting::Up {
             for exclusions in [bans, suspensions] {
                 exclusions.back_later += core::mem::take(&mut exclusions.never_back);
@@ -283,7 +301,7 @@ impl Score {
         }
 
         if moved.to.is_excluded() {
-            row.open.push((imposed, soon_until_ms));
+            row.open.push(OpenExclusion { standing: imposed, soon_until_ms });
             *awaited = Awaited::Any;
         }
     }
@@ -308,7 +326,12 @@ impl Score {
             up += u32::from(is_up);
             is_observed |= hot.presence != Presence::Unknown;
 
-            if *awaited == Awaited::Any || *awaited == Awaited::Return && is_up {
+            let is_awaited = match *awaited {
+                Awaited::Nothing => false,
+                Awaited::Return => is_up,
+                Awaited::Any => true,
+            };
+            if is_awaited {
                 *awaited = row.note_sighting(seen, now_ms);
             }
             if seen == Sighting::InRealBan && hot.standing != Standing::Banned {
@@ -321,18 +344,24 @@ impl Score {
             }
 
             let is_suspended = hot.standing == Standing::Suspended && hot.queue_state.is_queued();
-            if is_suspended || hot.standing == Standing::Banned && round <= hot.until {
-                row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
-                let is_in_ban = member.imposed_standing() == Standing::Banned && round <= hot.until;
-                if !is_in_ban && matches!(seen, Sighting::Unknown | Sighting::InRealBan) {
-                    row.unseen_suspended_ms += interval_ms;
-                    continue;
-                }
-                row.excluded_ms += interval_ms;
-                row.excluded_up_ms += if is_up { interval_ms } else { 0 };
-                excluded += 1;
-                excluded_up += u32::from(is_up);
+            let is_banned = hot.standing == Standing::Banned && round <= hot.until;
+            let is_excluded = is_suspended || is_banned;
+            if !is_excluded {
+                continue;
             }
+            row.first_exclusion.get_or_insert_with(|| (round, member.profile.reason.clone()));
+
+            // An answer can end a suspension, but not a ban, even if that ban is served as a suspension.
+            let has_fixed_end = member.imposed_standing() == Standing::Banned && round <= hot.until;
+            let is_unseen = matches!(seen, Sighting::Unknown | Sighting::InRealBan);
+            if is_unseen && !has_fixed_end {
+                row.unseen_suspended_ms += interval_ms;
+                continue;
+            }
+            row.excluded_ms += interval_ms;
+            row.excluded_up_ms += if is_up { interval_ms } else { 0 };
+            excluded += 1;
+            excluded_up += u32::from(is_up);
         }
 
         let up = is_observed.then_some(up);
@@ -340,8 +369,8 @@ impl Score {
     }
 
     fn add_sample(&mut self, mut sample: Sample) {
-        let continues = !self.rounds.is_multiple_of(self.rounds_per_sample);
-        if let Some(last) = self.samples.pop_if(|_| continues) {
+        let extends_last_sample = !self.rounds.is_multiple_of(self.rounds_per_sample);
+        if extends_last_sample && let Some(last) = self.samples.pop() {
             sample.up = sample.up.into_iter().chain(last.up).min();
             sample.excluded = sample.excluded.max(last.excluded);
             sample.excluded_up = sample.excluded_up.max(last.excluded_up);
@@ -371,6 +400,7 @@ impl Score {
         known.copied().unwrap_or_else(|| self.add_number(node, member)) as usize
     }
 
+    /// Maps a new member number to the row of the member's key, which is created if necessary. Returns its position.
     #[cold]
     fn add_number(&mut self, node: &NodeId, member: &Member) -> u32 {
         let row = *self.row_of_key.entry(*node).or_insert_with(|| {

@@ -1,4 +1,7 @@
 //! Tries signing policies on the records in a cluster's history.
+//!
+//! Replaying the log gives each sealed batch as a [`PastBatch`]. A [`SigningScore`] then compares a policy's verdicts
+//! on it with those of a baseline.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -31,12 +34,15 @@ impl PastBatch {
             state.complete_author_facts(batch, &mut Effects::default());
         }
 
-        // The seal removes the records from the state.
-        let number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
-        let contents = number.and_then(|number| state.contents.get(&number).cloned());
+        // A seal removes its records from the state, so they are copied first.
+        let sealed_number = if let Command::Seal(seal) = command { Some(seal.batch) } else { None };
+        let contents = sealed_number.and_then(|number| state.contents.get(&number).cloned());
         let outcome = state.replay(index, command);
+
+        let sealed_number = sealed_number?;
         let batch = outcome.writes.into_iter().find_map(|write| {
-            if let RowWrite::Batch(at, batch) = write { batch.filter(|_| Some(at) == number) } else { None }
+            let RowWrite::Batch(number, batch) = write else { return None };
+            batch.filter(|_| number == sealed_number)
         })?;
         Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents? })
     }

@@ -1,6 +1,7 @@
 //! An uptime trace, and a cluster with one super that observes it.
 //!
-//! A node joins in time for the first round in which it is up, and in the same way after a ban. It never says goodbye.
+//! The cluster reads the trace one round ahead, so that a node can join before the first round in which it is up. A
+//! node joins again in the same way after a ban. It never says goodbye.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -52,13 +53,14 @@ impl Trace {
     }
 }
 
-/// The key of a node. Keys ascend with positions.
+/// The key of the node at a position in [`Trace::names`]. Keys ascend with positions.
 fn key(position: usize) -> NodeId {
     let mut key = [0; 32];
     key[..4].copy_from_slice(&(position as u32).to_be_bytes());
     NodeId(key)
 }
 
+/// The inverse of [`key`].
 const fn position(node: &NodeId) -> usize {
     let [a, b, c, d, ..] = node.0;
     u32::from_be_bytes([a, b, c, d]) as usize
@@ -70,9 +72,9 @@ pub(super) struct TraceCluster {
     start_ms: u64,
     interval_ms: u64,
     policies: Vec<(Slot, Digest)>,
-    /// The presence of each node after the changes up to the next round.
+    /// The presence of each node after all changes that were read so far, also those of unknown rounds.
     latest: Vec<Presence>,
-    /// The presence of each node in the next round.
+    /// What the super sees in the next round: `latest`, or nothing if that round is unknown.
     observed: Vec<Presence>,
     /// The report of the next round; `None` at the end of the trace.
     report: Option<Report>,
@@ -105,7 +107,7 @@ impl TraceCluster {
             this.state.activate_candidate(row.slot, *policy, row);
         }
 
-        this.join_for(first);
+        this.read_round(first);
         // The first members enter the queue without a settlement, so that round 1 is the first round of the trace.
         this.state.update_queue(RoundId(0), &mut Effects::default());
         this.state.meta.joins = 0;
@@ -129,7 +131,7 @@ impl TraceCluster {
         let round = report.round;
         let observed = core::mem::take(&mut self.observed);
         if let Some(following) = following {
-            self.join_for(following);
+            self.read_round(following);
         }
 
         let now_ms = self.start_ms + (round.0 - 1) * self.interval_ms;
@@ -156,7 +158,7 @@ impl TraceCluster {
     }
 
     /// Reads a round of the trace. Nodes that are up in it join, unless they are in the queue or banned.
-    fn join_for(&mut self, round: &TraceRound) {
+    fn read_round(&mut self, round: &TraceRound) {
         for (node, presence) in &round.changes {
             if let Some(latest) = self.latest.get_mut(*node as usize) {
                 *latest = *presence;
@@ -182,6 +184,7 @@ impl TraceCluster {
 
     fn joining_nodes(&self) -> Vec<NodeId> {
         let settled = self.state.meta.settled;
+        // The queue is sorted by key, and so by position. One pass over it therefore finds all queued nodes.
         let mut queued = self.state.queue.iter().map(position).peekable();
         let mut joining = Vec::new();
         for (at, presence) in self.observed.iter().enumerate() {

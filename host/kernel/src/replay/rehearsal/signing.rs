@@ -1,5 +1,5 @@
-//! Calls a staged signing policy with the latest signed records. A refusal is final, and no rollback is automatic in
-//! this slot, because any author could trigger it. So a mistake must show before the swap.
+//! Tries a staged signing policy on the latest signed records, so that a mistake shows before the activation. Later is
+//! too late: a refusal is final, and this slot has no automatic rollback, because any author could trigger one.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -16,6 +16,8 @@ use crate::records::order::{Batch, Order, SubmittedRecord};
 use crate::records::review::{BatchContext, RecordFault, Review, ReviewedRecord, review_checked};
 use crate::records::usage::Usage;
 
+/// The code of a signed record. Codes from 1 on number the reasons for which a policy refuses a record.
+const SIGNED: u16 = 0;
 const MAX_RECORDS: usize = 200;
 /// Once the selected batches have this size, no further one is read from history.
 const MAX_BYTES: u64 = 16 << 20;
@@ -55,7 +57,7 @@ pub enum SigningConcern {
 impl SignedRecord {
     /// The signed records of a batch. `order` is the command at the batch's log index.
     pub fn of_batch(batch: &Batch, order: Order) -> Vec<Self> {
-        // The command also has the records that were repeated or rejected. Only the batch's digests identify those.
+        // The command can also have repeated or rejected records. The batch lists the digests of the accepted ones.
         let mut records = order.records;
         if records.len() != batch.count as usize {
             let mut entries = batch.records.iter().peekable();
@@ -64,7 +66,7 @@ impl SignedRecord {
 
         let mut signed = Vec::new();
         for ((sequence, submitted), code) in batch.sequences().zip(records).zip(sealed_codes(batch)) {
-            if *code == 0 {
+            if *code == SIGNED {
                 signed.push(Self { context: batch.context(), sequence, submitted, facts: None });
             }
         }
@@ -98,9 +100,9 @@ impl SigningRehearsal {
         let mut batches = Vec::new();
         let mut records = 0;
         let mut bytes = 0;
-        for batch in state.batches.values().rev().filter(|batch| sealed_codes(batch).contains(&0)) {
+        for batch in state.batches.values().rev().filter(|batch| sealed_codes(batch).contains(&SIGNED)) {
             batches.push(Arc::clone(batch));
-            records += sealed_codes(batch).iter().filter(|code| **code == 0).count();
+            records += sealed_codes(batch).iter().filter(|code| **code == SIGNED).count();
             bytes += batch.bytes;
             if records >= MAX_RECORDS || bytes >= MAX_BYTES {
                 break;
@@ -111,7 +113,8 @@ impl SigningRehearsal {
         Some(batches)
     }
 
-    /// Gives each author its present role. The counts of a day include only these records.
+    /// Adds the facts about its author to each record. The role is the author's present one, and the usage of a day
+    /// counts only the given records.
     pub fn gather(state: &State, mut records: Vec<SignedRecord>) -> Self {
         let mut counts: BTreeMap<_, Usage> = BTreeMap::new();
         for signed in &mut records {
@@ -153,20 +156,20 @@ impl SigningRehearsal {
             concerns.push(SigningConcern::Fails { failed: faults.len(), tried, latest: latest.clone() });
         }
 
-        codes.retain(|code| *code != 0);
-        let reasons = (1..=u16::MAX).zip(&policy.description().reasons);
-        let commonest = reasons.max_by_key(|(code, _)| codes.iter().filter(|given| *given == code).count());
-        if let Some((_, reason)) = commonest
-            && codes.len() * 2 > tried
-        {
-            concerns.push(SigningConcern::RefusesMost {
-                refused: codes.len(),
-                tried,
-                commonest_reason: reason.clone(),
-            });
-        }
+        concerns.extend(refuses_most(policy, &codes, tried));
         concerns
     }
+}
+
+/// A concern if the policy refused more than half of the `tried` records. `codes` are the verdicts that it gave.
+fn refuses_most(policy: &dyn Policy, codes: &[u16], tried: usize) -> Option<SigningConcern> {
+    let reasons = (1..=u16::MAX).zip(&policy.description().reasons);
+    let (_, commonest) = reasons.max_by_key(|(code, _)| codes.iter().filter(|given| *given == code).count())?;
+    let refused = codes.iter().filter(|code| **code != SIGNED).count();
+    if refused * 2 <= tried {
+        return None;
+    }
+    Some(SigningConcern::RefusesMost { refused, tried, commonest_reason: commonest.clone() })
 }
 
 impl fmt::Display for SigningConcern {
