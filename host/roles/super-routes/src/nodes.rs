@@ -1,4 +1,5 @@
-//! The details of a node, and its changes of standing.
+//! The details of a node, its changes of standing, and the errors for keys that name no member. The submodules have
+//! the other routes about nodes.
 
 pub(crate) mod badge;
 pub(crate) mod bans;
@@ -63,7 +64,8 @@ pub async fn node(
     let read = app.read(freshness, move |state| FoundNode::of(&node, &observations, earlier_checks, state));
     let ReadResponse { freshness, applied, body: mut found } = read.await?.transpose()?;
 
-    // A banned follower is not checked, so only the record of its ban says what failed. Without it, the state's cause stays.
+    // A banned follower is not checked, so only the record of its ban says what failed. If that record cannot be
+    // read, the detail keeps the cause from the state.
     if let Some(round) = found.ban_round {
         let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
         if let Ok(ReadResponse { body: Some(cause), .. }) = stored.await {
@@ -82,7 +84,7 @@ async fn read_earlier_checks(app: &App, node: NodeId) -> Result<Option<MemberChe
     let stored =
         app.history(Freshness::LOCAL, move |store| read_last_failure(&group, store, &node, round), |checks, _| checks);
 
-    // The detail is needed most when a super is in trouble, so it comes without this check rather than not at all.
+    // The detail is needed most when a super is in trouble, so a failed read only leaves these checks out.
     match stored.await {
         Ok(read) => Ok(read.body),
         Err(problem) => {

@@ -11,6 +11,7 @@ use store::{AccountLine, Store, StoreError};
 use super::sentences::because;
 use super::spans::Sentence;
 
+/// Maximum number of claims and penalties in an explanation.
 const SHOWN: usize = 5;
 /// Number of the account's latest lines that are searched. Rewards are not among them.
 const SEARCHED: usize = 200;

@@ -9,6 +9,7 @@ use kernel::round::facts::{Condition, Observation};
 use super::spans::Sentence;
 use super::{Background, checks, listed};
 
+/// Says whether the member served in the last round. If it did not, adds the cause and the excuse.
 pub(super) fn opening(name: &str, explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let now = &explanation.now;
     if let Some(why) = listed::why_unchecked(name, now, background) {
@@ -21,13 +22,13 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
             Some(ms) => Sentence::from(format!("{name} passed a spot check at ")).time(ms).text("."),
             None => Sentence::from(format!("{name} served in round {}.", now.round)),
         }];
-        // A check that is only observed can fail beside that.
+        // A member can serve and still have a cause: the failure of a check that is observed, but not enforced.
         text.extend(cause.map(Sentence::from));
         return text;
     }
 
     let mut text = vec![with_last_service(cause.unwrap_or_else(|| without_cause(name, explanation, background)), now)];
-    // The excuse of a common cause says who may be at fault.
+    // The excuse of a common cause already says who may be at fault.
     if background.latest.condition == Condition::Doubtful && !background.latest.has_excuse(ExcuseKind::CommonCause) {
         text.push("The round is doubtful: the fault may lie with the supers.".into());
     }
@@ -73,13 +74,14 @@ pub(super) fn excuse_reason(round: u64, excuse: &RoundExcuse) -> Sentence {
     format!("Round {round} is excused ({}), because {}.", excuse.kind, excuse.reason).into()
 }
 
-/// Why earlier failed checks gave no strike. The excuse of the explained round has its own sentence.
+/// Why earlier failed checks gave no strike. These sentences follow the strip of the recent rounds, to which "of them"
+/// refers. The excuse of the explained round has its own sentence.
 pub(super) fn earlier_excuses(background: &Background) -> Vec<Sentence> {
     let mut text = Vec::new();
     for kind in ExcuseKind::ALL.into_iter().filter(|kind| kind.is_for_checks()) {
         let count = background.recent_excuses.iter().filter(|other| **other == kind).count();
-        let is_named = background.in_round.is_some_and(|facts| facts.has_excuse(kind));
-        if count > 0 && !is_named {
+        let has_own_sentence = background.in_round.is_some_and(|facts| facts.has_excuse(kind));
+        if count > 0 && !has_own_sentence {
             let were = if count == 1 { "was" } else { "were" };
             text.push(format!("{count} of them {were} excused ({kind}), because {}.", kind.reason()).into());
         }
@@ -90,7 +92,7 @@ pub(super) fn earlier_excuses(background: &Background) -> Vec<Sentence> {
 fn excuse_end(excuse: &RoundExcuse) -> Sentence {
     let end = Sentence::from("This excuse ends ").text_with_code(&excuse.end).text(".");
     match (excuse.until_round, excuse.until_ms) {
-        // Each round with a doubt renews it, so its last round is no limit.
+        // Each doubtful round renews this excuse, so `until_round` is no limit.
         _ if excuse.kind == ExcuseKind::CutOff.name() => end,
         (Some(round), Some(ms)) => {
             end.text(format!(" It lasts at most until round {round}, at about ")).time(ms).text(".")

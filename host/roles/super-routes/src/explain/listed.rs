@@ -1,4 +1,5 @@
-//! The sentences and the advice for a listed member. It runs no follower, so they name no ping, connection or config file.
+//! The sentences and the advice for a listed member, which comes from an operator's list and runs no follower.
+//! These texts therefore name no ping, connection or config file.
 
 use api::text::shell_word;
 use api::view::ListMembership;
@@ -15,12 +16,13 @@ use super::sentences::label;
 use super::spans::Sentence;
 use super::{Background, checks};
 
-/// Whether a member is listed, and dropped or out of the queue. That is an operator's decision, and no fault of its service.
+/// Whether a member is listed, and dropped or out of the queue. That is an operator's decision, and no fault of the
+/// member's service.
 pub(super) fn is_left_out(now: &Situation) -> bool {
     now.list.as_ref().is_some_and(|list| list.dropped || now.out)
 }
 
-/// The first line if no super checks the member; `None` if they do, or if it is not listed.
+/// The opening sentence for a listed member that no super checks; `None` for any other member.
 pub(super) fn why_unchecked(name: &str, now: &Situation, background: &Background) -> Option<String> {
     let list = now.list.as_ref()?;
     Some(if now.retired {
@@ -120,26 +122,31 @@ pub(super) fn advice(list: &ListMembership, explanation: &Explanation, backgroun
 
     let mut all = Vec::from_iter(cure(explanation, background));
     if now.owner.is_none() {
-        let purpose = if now.pays { "earn points" } else { "declare maintenance or object to decisions" };
-        let text = format!(
-            "To {purpose}, create an owner key, and serve its public key as the file /.well-known/pingward-owner on \
-             the node's host."
-        );
-        all.push(step("unclaimed", text, Some("key new owner.key".into())));
-        all.push(step("unclaimed", "This prints the public key for that file.", Some("key show owner.key".into())));
-
-        let text = "Then send the public key to the operator, who verifies that file from a super's folder. The node needs no follower.";
-        all.push(step(
-            "verify",
-            text,
-            Some(format!("nodes verify {} --owner PUBLIC_KEY", label(None, &explanation.node))),
-        ));
+        all.extend(ownership_steps(explanation));
     }
-
     all
 }
 
-/// The command that checks a service as the supers do. With another config or time limit, it could pass where they see a failure.
+/// How to prove ownership of a member that has no owner.
+fn ownership_steps(explanation: &Explanation) -> Vec<Advice> {
+    let purpose = if explanation.now.pays { "earn points" } else { "declare maintenance or object to decisions" };
+    let create_key = format!(
+        "To {purpose}, create an owner key, and serve its public key as the file /.well-known/pingward-owner on \
+         the node's host."
+    );
+    let send_key = "Then send the public key to the operator, who verifies that file from a super's folder. The node \
+        needs no follower.";
+    let verify_command = format!("nodes verify {} --owner PUBLIC_KEY", label(None, &explanation.node));
+
+    vec![
+        step("unclaimed", create_key, Some("key new owner.key".into())),
+        step("unclaimed", "This prints the public key for that file.", Some("key show owner.key".into())),
+        step("verify", send_key, Some(verify_command)),
+    ]
+}
+
+/// The command that checks a service as the supers do. With another config or time limit, the command could pass
+/// where the supers see a failure.
 fn check_command(url: &str, name: &str, config: &str, timeout_ms: u64) -> String {
     let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
     let secret = if config.contains(PLACEHOLDER) { " --secret-file FILE" } else { "" };
@@ -150,6 +157,7 @@ fn check_command(url: &str, name: &str, config: &str, timeout_ms: u64) -> String
     )
 }
 
+/// The most urgent step that restores the member's service or standing; `None` if nothing is wrong.
 fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
     if let Some(decision) = advice::operators_decision(explanation) {
         return Some(decision);
@@ -158,7 +166,7 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
     };
 
-    let try_service = explanation
+    let command = explanation
         .now
         .endpoint
         .as_ref()
@@ -169,14 +177,14 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
         }
-        return Some(step("failed_check", cause.cure.clone(), try_service));
+        return Some(step("failed_check", cause.cure.clone(), command));
     }
 
-    if let Some(advice) = advice::partial_failure(explanation, try_service.clone()) {
+    if let Some(advice) = advice::partial_failure(explanation, command.clone()) {
         return Some(advice);
     }
 
-    advice::without_result(explanation, try_service).or_else(|| match background.standing {
+    advice::without_result(explanation, command).or_else(|| match background.standing {
         Standing::Good => None,
         Standing::Banned => Some(step("banned", "Keep the service running. The node returns on probation.", None)),
         Standing::Probation => {

@@ -11,7 +11,7 @@ use supernode::outages::OutageReader;
 use super::spans::Sentence;
 
 const WEEK_MS: u64 = 7 * 24 * 3_600_000;
-/// More than a member can have in a week.
+/// Limit of the page that is summed. No member can have this many outages in a week.
 const MAX_IN_WEEK: usize = 1_000;
 
 pub(super) struct Outages {
@@ -20,7 +20,7 @@ pub(super) struct Outages {
     pub last_week: OutageSum,
 }
 
-/// Blocks the thread.
+/// The latest outages and the sum of the last week. Blocks the thread.
 pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<Outages, StoreError> {
     let now_ms = reader.now_ms;
     let week = Period { from_ms: now_ms.saturating_sub(WEEK_MS), ..Period::ALL };

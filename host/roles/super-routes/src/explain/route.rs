@@ -1,4 +1,4 @@
-//! Why a member has its standing and points.
+//! The route that explains why a member has its standing and points. The parent module builds the explanation.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ use crate::path::PathParam;
 use crate::response::ReadResponse;
 use crate::rounds::unknown_round;
 
-/// Time for which the ban policy is run forward, ms. A slow policy is run over fewer rounds.
+/// Time budget for running the ban policy over future rounds, ms. A slow policy is run over fewer rounds.
 const OUTLOOK_MS: u64 = 40;
 
 /// Parameters of an explanation.

@@ -1,4 +1,10 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
+//!
+//! [`sections`] puts the sections in order. This file writes two of them: what was seen in the explained round, and
+//! what was decided. The neighbouring modules write the others.
+//!
+//! The facts come from two sources. [`Explanation`] is the JSON of the response, so its values are mostly texts.
+//! [`Background`] is never sent. It has the kernel's typed values, and the flags that choose between wordings.
 
 use api::kinds::AutomaticMove;
 use api::text::format_utc;
@@ -17,13 +23,15 @@ use super::spans::Sentence;
 use super::stored::RecentRound;
 use super::{Background, checks, claims, facts, listed, outages, situation};
 
-/// A longer config is only in the JSON, characters.
+/// Maximum length of a policy's config that a sentence quotes. A longer config is only in the JSON.
 const CONFIG_CHARS: usize = 400;
 
+/// Follows the uptime if a policy's reason quotes a figure of its own.
 const TWO_UPTIMES: &str = "That figure covers all those days, including bans and excused failures. The figure in a \
     policy's reason differs: a policy measures over a window of its own, sees no excused failure, and starts again \
     after a ban.";
 
+/// The sentence for each bit of [`fact`] that needs one.
 const FACTS: [(u16, &str); 7] = [
     (fact::LATE, "An answer arrived too late."),
     (fact::STALE_NONCE, "It answered a ping of an earlier round, or answered twice."),
@@ -86,7 +94,6 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
     let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
     let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect(), evidence: false };
 
-    // The advice follows the first section.
     let mut paragraphs: Vec<Paragraph> = sections.iter().map(paragraph).collect();
     if !advice.is_empty() {
         paragraphs.insert(sections.len().min(1), steps);
@@ -121,6 +128,7 @@ pub(super) fn because(reason: Option<&String>) -> String {
     }
 }
 
+/// The section on what the supers saw in the explained round.
 fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(seen) = &explanation.seen else {
         let why = match (&explanation.summary, explanation.round) {
@@ -138,7 +146,7 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let mut text = vec![presence_sentence(seen, has_answered, background)];
     text.extend(FACTS.into_iter().filter(|(bit, _)| background.facts & bit != 0).map(|(_, fact)| String::from(fact)));
     let pings = seen.supers.iter().zip(&background.pings);
-    text.extend(pings.map(|(one, result)| sighting(one, *result, has_answered, background.facts)));
+    text.extend(pings.map(|(view, result)| sighting(view, *result, has_answered, background.facts)));
     if let Some(last) = explanation.last_up_round.filter(|last| *last < explanation.round) {
         let what =
             if seen.checks.is_some() || background.was_listed { "It was last up" } else { "Its last answer was" };
@@ -161,10 +169,14 @@ fn seen(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     text
 }
 
+/// Whether the node was up or down. A round without a presence did not count, so the observation is described instead.
 fn presence_sentence(seen: &SeenView, has_answered: bool, background: &Background) -> String {
     let observation = background.in_round.map(|facts| facts.observation);
+    if background.was_listed {
+        return listed::seen(seen, observation).into();
+    }
+
     match seen.presence.as_deref() {
-        _ if background.was_listed => listed::seen(seen, observation).into(),
         presence if has_answered && presence == Presence::Down.name() => {
             "The node was down: it answered, but its service failed the check.".into()
         }
@@ -226,36 +238,19 @@ fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, fac
     }
 }
 
+/// The section on what was decided in the explained round: first the standing, then the points.
 fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
-    let exceptions = &background.exceptions;
     let mut text: Vec<Sentence> = Vec::new();
 
-    let suspect = explanation.summary.as_ref().filter(|summary| summary.suspect);
-    if suspect.is_some() {
+    if is_suspect(explanation) {
         let causes = cause_words(background.causes, is_enforced(explanation, background));
         text.push(format!("Nobody got a strike, because the observations could not be trusted: {causes}.").into());
     }
     text.extend(excuse(explanation, background));
+    text.extend(ban_decision(explanation, background));
 
-    let said = explanation.ban_policy.as_ref().and_then(|part| part.reason.clone());
-    if let Some(part) = &explanation.ban_policy
-        && (suspect.is_none() || explanation.verdict.is_some() || part.fault.is_some())
-    {
-        text.extend(policy("ban", part));
-        if let Some(verdict) = &explanation.verdict {
-            let strikes = pluralize(&verdict.strikes, "strike", "strikes");
-            let reason = because(said.as_ref());
-            text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
-            text.extend(listed::kept_suspended(explanation, background));
-
-            let departure = departure(explanation, background);
-            for exception in exceptions {
-                text.extend(effect_on_verdict(*exception, departure).map(Sentence::from));
-            }
-        }
-    }
-
-    text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, said.as_ref()))));
+    let verdict_reason = explanation.ban_policy.as_ref().and_then(|part| part.reason.as_ref());
+    text.extend(explanation.moves.iter().map(|moved| Sentence::from(change(moved, verdict_reason))));
     if explanation.verdict.is_some()
         && let Some(hit) = &explanation.others
     {
@@ -263,6 +258,40 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     }
 
     text.extend(payment(explanation, background));
+    text.extend(payouts(explanation, background));
+    text
+}
+
+fn is_suspect(explanation: &Explanation) -> bool {
+    explanation.summary.as_ref().is_some_and(|summary| summary.suspect)
+}
+
+/// The ban policy, its verdict, and the exceptions that changed the effect of the verdict.
+fn ban_decision(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let Some(part) = &explanation.ban_policy else { return Vec::new() };
+    // The section already says that a suspect round gave no strike. Only a verdict or a fault adds something to that.
+    let has_outcome = explanation.verdict.is_some() || part.fault.is_some();
+    if is_suspect(explanation) && !has_outcome {
+        return Vec::new();
+    }
+
+    let mut text = policy_and_fault("ban", part);
+    let Some(verdict) = &explanation.verdict else { return text };
+    let strikes = pluralize(&verdict.strikes, "strike", "strikes");
+    let reason = because(part.reason.as_ref());
+    text.push(format!("Its verdict was {}, with {strikes}{reason}", verdict.standing).into());
+    text.extend(listed::kept_suspended(explanation, background));
+
+    let departure = departure(explanation, background);
+    for exception in &background.exceptions {
+        text.extend(effect_on_verdict(*exception, departure).map(Sentence::from));
+    }
+    text
+}
+
+/// Where payouts send the member's points, and how many they have paid.
+fn payouts(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let mut text = Vec::new();
     if let Some(address) = &explanation.now.payout_address
         && explanation.points.is_some()
         && !background.lacks_payout_address
@@ -283,9 +312,12 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(excuse) = &explanation.excuse else { return Vec::new() };
     let round = explanation.round;
     let kind = ExcuseKind::parse(&excuse.kind);
-    // Other sentences say more exactly why a round was suspect, and why a node left that said no goodbye.
-    let is_goodbye = matches!(departure(explanation, background), Departure::Goodbye);
-    if kind == Some(ExcuseKind::SuspectRound) || kind == Some(ExcuseKind::Leaving) && !is_goodbye {
+    // Other sentences say more exactly why a round was suspect, and that a node was expelled or dropped.
+    let is_expelled_or_dropped = !matches!(departure(explanation, background), Departure::Goodbye);
+    if kind == Some(ExcuseKind::SuspectRound) {
+        return Vec::new();
+    }
+    if kind == Some(ExcuseKind::Leaving) && is_expelled_or_dropped {
         return Vec::new();
     }
     if background.was_listed && kind == Some(ExcuseKind::NoResult) && explanation.check_policy.is_none() {
@@ -309,19 +341,20 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     text
 }
 
+/// The reward policy, the points of the explained round, and why the member did not get more.
 fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let exceptions = &background.exceptions;
     let Some(part) = &explanation.reward_policy else { return Vec::new() };
     let Some(points) = explanation.points else { return Vec::new() };
 
-    let mut text = policy("reward", part);
+    let mut text = policy_and_fault("reward", part);
     let amount = pluralize(&points.unsigned_abs(), "point", "points");
     let verb = if points < 0 { "lost" } else { "got" };
     // The policy's reason explains the points that it asked for, not their absence.
     let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
 
     let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Presence::Up.name());
-    // A policy that knows nothing of checks says of such a node that it did not answer.
+    // A policy that knows nothing of checks would say that a node did not answer, although only its service failed.
     let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(|seen| checks::has_answered(seen, background));
     text.push(if let Some(why) = listed::why_unpaid(explanation, background) {
         why
@@ -339,7 +372,7 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         text.extend(effect_on_points(*exception, departure).map(Sentence::from));
     }
 
-    if !is_up && explanation.summary.as_ref().is_some_and(|summary| summary.suspect) {
+    if !is_up && is_suspect(explanation) {
         let condition = if background.was_listed {
             "served"
         } else if is_enforced(explanation, background) {
@@ -350,14 +383,14 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         text.push(format!("In a suspect round, only nodes that {condition} are paid.").into());
     }
 
-    if points == 0 && explanation.moves.iter().any(is_return) {
+    if points == 0 && explanation.moves.iter().any(ends_suspension) {
         text.push("The reward policy saw the standing from before this round, which was suspended.".into());
     }
 
     text
 }
 
-fn is_return(moved: &MoveView) -> bool {
+fn ends_suspension(moved: &MoveView) -> bool {
     is_automatic(moved)
         && moved.from == Standing::Suspended.name()
         && Standing::parse(&moved.to).is_some_and(Standing::is_paid)
@@ -443,10 +476,12 @@ const fn effect_on_points(exception: Exception, departure: Departure) -> Option<
     })
 }
 
+/// Whether a failed check made the member down in the explained round.
 fn is_enforced(explanation: &Explanation, background: &Background) -> bool {
     checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()), background.was_listed)
 }
 
+/// Why a round was suspect. `causes` has bits of [`cause`].
 fn cause_words(causes: u8, has_enforced_checks: bool) -> String {
     let missing = if has_enforced_checks { "many nodes were down at once" } else { "many nodes were missing at once" };
     let all = [
@@ -461,7 +496,7 @@ fn cause_words(causes: u8, has_enforced_checks: bool) -> String {
     enumerate(all.into_iter().filter(|(bit, _)| causes & bit != 0).map(|(_, words)| words.into()))
 }
 
-fn policy(slot: &str, part: &PolicyPart) -> Vec<Sentence> {
+fn policy_and_fault(slot: &str, part: &PolicyPart) -> Vec<Sentence> {
     let fault = part.fault.as_ref().map(|fault| format!("It failed ({}), so it changed nothing.", fault.kind));
     [policy_sentence(&format!("{slot} policy"), part)].into_iter().chain(fault.map(Sentence::from)).collect()
 }
@@ -480,23 +515,25 @@ pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
     }
 }
 
-/// Describes a change of standing. `said` is a reason that needs no repetition.
-fn change(moved: &MoveView, said: Option<&String>) -> String {
+/// Describes a change of standing. Its reason is left out if the sentence about the verdict has already given it.
+fn change(moved: &MoveView, verdict_reason: Option<&String>) -> String {
     let until = match moved.until_round {
         Some(round) if moved.to == Standing::Banned.name() => format!(" through round {round}"),
         _ => String::new(),
     };
 
-    if moved.from == moved.to
+    // A listed member serves a ban as a suspension. If it was suspended already, its ban keeps the standing.
+    let keeps_standing = moved.from == moved.to;
+    if keeps_standing
         && is_automatic(moved)
         && let Some(round) = moved.until_round
     {
         return format!("The suspension became a ban through round {round}.");
     }
 
-    let from = if moved.from == moved.to { String::new() } else { format!("from {} ", moved.from) };
+    let from = if keeps_standing { String::new() } else { format!("from {} ", moved.from) };
     let change = format!("{from}to {}{until}", moved.to);
-    let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != said));
+    let reason = because(moved.reason.as_ref().filter(|reason| Some(*reason) != verdict_reason));
     if is_automatic(moved) {
         format!("The standing changed automatically {change}{reason}")
     } else {

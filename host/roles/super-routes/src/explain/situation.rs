@@ -1,4 +1,4 @@
-//! A member's present situation in sentences.
+//! A member's present situation in sentences: the sections "Now" and "Keys" of an explanation.
 
 use api::text::without_standing;
 use api::view::explanation::{Explanation, Situation};
@@ -12,7 +12,7 @@ use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;
 use super::{Background, checks, facts, listed};
 
-/// A standing as it follows "is".
+/// The words for a standing in a sentence such as "The node is on probation".
 fn standing_words(standing: &str) -> &str {
     match Standing::parse(standing) {
         Some(Standing::Good) => "in good standing",
@@ -46,15 +46,21 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
         Sentence::from(format!("The ban policy wants it {held}, but a guardrail holds this move for an operator."))
     }));
 
+    // The excuse of a suspect round already tells of a single one.
     if now.suspect_rounds > 1 || !background.latest.has_excuse(ExcuseKind::SuspectRound) {
         text.extend(suspect_rounds(now.suspect_rounds));
     }
     text.extend(checks::now(explanation, background).into_iter().map(Sentence::from));
 
-    // An early warning names the same times as the thresholds.
+    // An early warning names the same times as the thresholds, so it is left out if they give those times.
     let has_times =
         now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
-    text.extend(now.warnings.iter().filter(|warning| !has_times || !warning.is_early()).map(warning_sentence));
+    for warning in &now.warnings {
+        let repeats_thresholds = has_times && warning.is_early();
+        if !repeats_thresholds {
+            text.push(warning_sentence(warning));
+        }
+    }
     text.extend(thresholds(now, background.enforces_checks).into_iter().map(Sentence::from));
     if background.is_delayed_by_guardrail {
         text.push("A guardrail delays this. An operator can allow it earlier.".into());
@@ -99,7 +105,7 @@ fn maintenance_sentence(window: &MaintenanceWindow) -> Sentence {
 
 fn warning_sentence(warning: &NodeWarning) -> Sentence {
     let mut text = warning.text.clone();
-    // These two say what has happened, and not what may.
+    // These two causes report what has already happened, so they are not worded as a warning.
     if [NodeWarning::REFUSED, NodeWarning::LAST_FAILURE].contains(&&*warning.cause) {
         text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
         return format!("{text}.").into();
@@ -133,7 +139,8 @@ impl ExclusionEnd {
     }
 }
 
-/// What the standing means for the member.
+/// What the standing means for the member. The first arm that applies wins. With `serves_ban`, the standing is a
+/// suspension in place of a ban.
 fn consequence(now: &Situation, background: &Background) -> Option<Sentence> {
     let is_listed = now.list.is_some();
     let unpaid =
@@ -177,6 +184,7 @@ fn suspect_rounds(count: u32) -> Option<Sentence> {
     })
 }
 
+/// What would happen to the member if it failed in every round from now on.
 fn thresholds(now: &Situation, enforces_checks: bool) -> Vec<String> {
     let (if_away, miss) = if enforces_checks {
         ("If it were down without an excuse in every round from now on", "be down for")

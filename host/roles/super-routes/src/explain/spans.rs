@@ -28,7 +28,7 @@ impl Sentence {
         self
     }
 
-    /// The sentence that draws the recent rounds in characters.
+    /// A sentence with the strip of the recent rounds, which has one character for each round.
     pub fn recent(text: String) -> Self {
         Self::default().with("recent", text, None)
     }

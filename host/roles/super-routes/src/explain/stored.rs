@@ -1,4 +1,7 @@
-//! Reads what history has about one member in one round. Rounds are deleted first, then changes of standing. Bans stay.
+//! Reads what history has about one member in one round.
+//!
+//! Any part can be missing: the store deletes old rounds first, and later the changes of standing ("moves"). Only the
+//! records of bans stay. A member's [`Grounds`] are what the supers saw of it in a round, with the policy's verdict.
 
 use std::collections::BTreeSet;
 
@@ -69,12 +72,13 @@ impl Reward {
 /// The other members that were warned, suspended or banned in a round.
 pub(super) struct Others {
     pub hits: Hits,
-    /// The changes of the first of them.
+    /// The changes of standing of the first few.
     pub named: Vec<Move>,
 }
 
 impl Others {
-    /// `None` if some changes of the round may be deleted, and the member has no `ban` that has counted them.
+    /// The record of the member's `ban` has the counts. Without a ban, the round's stored changes are counted, and the
+    /// result is `None` if some of them may be deleted.
     fn read(
         store: &Store,
         own: &[Move],
@@ -96,6 +100,7 @@ impl Others {
 }
 
 impl StoredRound {
+    /// Reads the `requested` round. The default is the round that led to the member's standing, or else `settled`.
     pub fn read(
         cluster: &impl ReadState,
         store: &Store,
@@ -105,17 +110,14 @@ impl StoredRound {
     ) -> Result<Self, ExplainError> {
         let bans = store.bans_of(&node)?;
         // Bans from before feature level 3 are only among the changes of standing.
-        let latest = store.moves(Some(node), None, PAGE)?.items;
-        let known = bans.iter().map(|ban| &ban.moved).chain(&latest);
+        let latest_moves = store.moves(Some(node), None, PAGE)?.items;
+        let known_moves = bans.iter().map(|ban| &ban.moved).chain(&latest_moves);
 
         let standing = member.imposed_standing();
-        // Below feature level 9, history has the ban of a listed member as a suspension.
-        let causes = [standing, member.hot.standing];
-        let cause = known.clone().filter(|moved| causes.contains(&moved.to) && standing.is_worse_than(Standing::Good));
-        let cause_round = cause.map(|moved| moved.round).max();
+        let cause_round = round_of_standing(member, known_moves.clone());
         let round = requested.or(cause_round).unwrap_or(settled);
 
-        let of_round = bans.iter().filter(|ban| ban.moved.round == round);
+        let bans_of_round = bans.iter().filter(|ban| ban.moved.round == round);
         let moves = read_own_moves(store, node, round, &bans)?;
         let record = store.round(round)?;
         if requested.is_some() && record.is_none() && moves.is_empty() {
@@ -127,7 +129,7 @@ impl StoredRound {
         numbers.push(member.profile.number);
         let row = record.as_ref().and_then(|record| Some((record, row_of(record, &numbers)?)));
 
-        let ban = of_round.clone().find(|ban| ban.grounds.is_some());
+        let ban = bans_of_round.clone().find(|ban| ban.grounds.is_some());
         let grounds = match (ban, row) {
             (Some(ban), _) => ban.grounds.clone(),
             (None, Some((record, at))) => Some(read_grounds(cluster, store, record, at)?),
@@ -136,7 +138,7 @@ impl StoredRound {
         let reward = row.map(|(record, at)| Reward::of(record, at));
 
         let mut exceptions = exceptions_in(record.as_ref(), &numbers);
-        // A ban outlives its round. Only a ban that was postponed takes effect against the verdict.
+        // The record of a ban outlives the round's exceptions. A ban against the verdict can only be a postponed one.
         let verdict = ban.and_then(|ban| ban.grounds.as_ref()?.verdict);
         if exceptions.is_empty() && verdict.is_some_and(|verdict| verdict.standing != Standing::Banned) {
             exceptions.push(Exception::EarlierBan);
@@ -149,14 +151,14 @@ impl StoredRound {
 
         let recent_facts = read_recent(store, &numbers, round)?;
         let recent: Vec<_> = recent_facts.iter().map(|facts| facts.map_or(RecentRound::Out, RecentRound::of)).collect();
-        let down = recent_facts.iter().flatten().filter(|facts| facts.condition == Condition::Down);
-        let seen_up =
-            recent.iter().rev().position(|seen| *seen == RecentRound::Up).map(|ago| RoundId(round.0 - ago as u64));
-        let last_ups = of_round.clone().map(|ban| ban.last_up).chain(seen_up).chain([member.hot.last_up]);
+        let down_rounds = recent_facts.iter().flatten().filter(|facts| facts.condition == Condition::Down);
+        let rounds_since_up = recent.iter().rev().position(|seen| *seen == RecentRound::Up);
+        let recently_up = rounds_since_up.map(|ago| RoundId(round.0 - ago as u64));
+        let last_ups = bans_of_round.map(|ban| ban.last_up).chain(recently_up).chain([member.hot.last_up]);
 
         let others = Others::read(store, &moves, round, record.as_ref(), ban)?;
 
-        let ban_rounds = known.clone().filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
+        let ban_rounds = known_moves.filter(|moved| moved.to == Standing::Banned).map(|moved| moved.round.0);
         let cause_grounds = match cause_round {
             None => None,
             Some(cause_round) if cause_round == round => grounds.clone(),
@@ -169,7 +171,7 @@ impl StoredRound {
 
         Ok(Self {
             round,
-            incident: incident::find_last(&latest, last_ban, standing),
+            incident: incident::find_last(&latest_moves, last_ban, standing),
             cause_grounds,
             grounds,
             facts: record.as_ref().and_then(|record| facts_in(record, &numbers)),
@@ -178,7 +180,7 @@ impl StoredRound {
             last_held: last_exceptions.into_iter().find_map(Exception::held_standing),
             last_up: last_ups.filter(|up| *up <= round).max().unwrap_or_default(),
             recent,
-            recent_excuses: down.filter_map(|facts| Some(facts.excuse?.kind)).collect(),
+            recent_excuses: down_rounds.filter_map(|facts| Some(facts.excuse?.kind)).collect(),
             moves,
             others,
             ban_rounds: ban_rounds.collect::<BTreeSet<_>>().into_iter().collect(),
@@ -199,6 +201,18 @@ impl StoredRound {
     fn deciding_policy(&self) -> Option<Digest> {
         self.moves.iter().find_map(|moved| if let MoveCause::Policy(policy) = moved.by { Some(policy) } else { None })
     }
+}
+
+/// The latest round that gave the member its present standing; `None` unless that standing is worse than good.
+fn round_of_standing<'a>(member: &Member, moves: impl Iterator<Item = &'a Move>) -> Option<RoundId> {
+    let standing = member.imposed_standing();
+    if !standing.is_worse_than(Standing::Good) {
+        return None;
+    }
+
+    // Below feature level 9, history has the ban of a listed member as a suspension.
+    let standings = [standing, member.hot.standing];
+    moves.filter(|moved| standings.contains(&moved.to)).map(|moved| moved.round).max()
 }
 
 /// The checks of all members in a stored round.
@@ -335,6 +349,7 @@ impl RecentRound {
     }
 }
 
+/// The member's facts in the stored rounds up to `last`, oldest first. An item is `None` if the member was out.
 fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result<Vec<Option<RoundFacts>>, StoreError> {
     let mut recent = Vec::new();
     for round in (last.0.saturating_sub(RECENT_ROUNDS - 1)..=last.0).rev() {
@@ -350,13 +365,14 @@ fn read_recent(store: &Store, numbers: &[MemberNumber], last: RoundId) -> Result
 struct RoundMoves {
     /// Number of all changes.
     count: usize,
-    /// The other members that were hit.
+    /// The numbers of other members that were hit: warned, suspended or banned.
     hits: Hits,
-    /// The first of them.
+    /// The changes of the first few members that were hit.
     named: Vec<Move>,
 }
 
-/// `own` are the member's changes in this round. They have the key of their time, which may have been replaced since.
+/// Counts the changes of a round. `own` are the member's changes in that round. They identify the member by the key
+/// that it had then, which may have been replaced since.
 fn read_others(store: &Store, own: &[Move], round: RoundId) -> Result<RoundMoves, StoreError> {
     let mut found = RoundMoves::default();
     let mut seek = Some(start_of(round));
@@ -365,10 +381,11 @@ fn read_others(store: &Store, own: &[Move], round: RoundId) -> Result<RoundMoves
         seek = page.next.filter(|next| next.round == round).map(Seek::After);
         for moved in page.items.into_iter().filter(|moved| moved.round == round) {
             found.count += 1;
-            if own.iter().all(|own| own.node != moved.node)
-                && found.hits.count(&moved)
-                && found.named.len() < NAMED_OTHERS
-            {
+            if own.iter().any(|own| own.node == moved.node) {
+                continue;
+            }
+            let is_hit = found.hits.count(&moved);
+            if is_hit && found.named.len() < NAMED_OTHERS {
                 found.named.push(moved);
             }
         }

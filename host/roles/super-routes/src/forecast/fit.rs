@@ -1,5 +1,8 @@
 //! Learns the two constants of the forecast from the stored hours, and measures how right the forecasts were.
 //!
+//! The constants are the [`Prior`]: the failures and the hours that are assumed for a member before it is observed.
+//! `search` finds the best pair, and `score` compares a pair's forecasts with what happened.
+//!
 //! The constants are fitted to the older hours and scored on the newest third, so that the scores do not flatter them.
 //! The result is only advice to an operator. This code can therefore use floats, which the kernel cannot.
 
@@ -23,7 +26,7 @@ const OUTCOME_HOURS: usize = 24;
 const MIN_HOURS: usize = 72 + 2 * OUTCOME_HOURS;
 /// Minimum number of failures in the hours to fit. With fewer, chance would decide the constants.
 const MIN_FAILURES: u64 = 20;
-/// Maximum number of members that are read; of more, an even sample is read. This limits time and memory.
+/// Maximum number of members that are read, to limit time and memory. A larger cluster is sampled evenly.
 const MAX_MEMBERS: usize = 20_000;
 /// The share by which learned constants must lower the log loss to be recommended.
 const MIN_GAIN: f64 = 0.01;
@@ -98,7 +101,8 @@ impl Timeline {
         Self { rate: past.oldest_rate, hours: past.hourly_presence().collect() }
     }
 
-    /// The case of the hour that was added to the rate last; `None` if the member was not up.
+    /// The case at the end of the hour `age`; `None` if the member was not up then, or no outcome is known. The rate
+    /// must include the hours up to that one, and no later hour.
     fn case(&self, age: usize) -> Option<Case> {
         let (Presence::Up, later) = self.hours.get(..=age)?.split_last()? else { return None };
 
@@ -132,6 +136,7 @@ fn replay(timelines: &mut [Timeline], ages: Range<usize>, cases_below: usize, mu
 }
 
 fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> Result<ForecastFit, FitError> {
+    // The bounds are ages in hours. From new to old, the hours are: outcomes only, scored, outcomes only, fitted.
     let scored_hours = (forecast_hours - 2 * OUTCOME_HOURS) / 3;
     let scored_below = OUTCOME_HOURS + scored_hours;
     // The outcomes of the fitted hours must not reach into the scored ones.

@@ -24,6 +24,7 @@ const RED: &str = "#b3202c";
 const BLUE: &str = "#1b56bf";
 const VIOLET: &str = "#6d3fb8";
 const GREY: &str = "#555f6e";
+const DARK_GREY: &str = "#2b3340";
 /// Space on each side of a text, pixels.
 const PADDING: usize = 6;
 
@@ -45,9 +46,10 @@ pub async fn node_badge(
     let member = app.read(Freshness::LOCAL, move |state| {
         let node = state.latest_key(&node);
         let member = state.members.get(&node).ok_or_else(|| no_member(&node, state))?;
+        // A super in trouble may have outdated data, so its badge shows the state as unknown.
         let is_current = own_trouble(state, has_leader, now_ms).is_none();
         let shown = if is_current { NodeState::of(&node, member, state) } else { NodeState::Unknown };
-        // A name has no character that XML interprets.
+        // The name is not escaped. That is safe, because a valid name has no character that XML interprets.
         let name = if is_member_name(&member.profile.name) { member.profile.name.clone() } else { node.short() };
         Ok::<_, Problem>((node, name, shown))
     });
@@ -56,7 +58,7 @@ pub async fn node_badge(
     let ReadResponse { freshness, applied, body: days } =
         DailyPresence::of_member(&app, Freshness::LOCAL, node).await?;
     let share = days.total.map(|total| (uptime_text(&total), GREY));
-    let image = draw([(name, "#2b3340"), (shown.to_string(), color_of(shown))].into_iter().chain(share));
+    let image = draw([(name, DARK_GREY), (shown.to_string(), color_of(shown))].into_iter().chain(share));
 
     let read = ReadResponse { freshness, applied, body: (Digest::of(image.as_bytes()), Rendered::svg(image)) };
     let caching = if app.context.public_reads { "max-age=60" } else { "no-store" };
@@ -80,7 +82,8 @@ const fn color_of(state: NodeState) -> &'static str {
     }
 }
 
-/// A short form of the uptime. It names doubt, maintenance and missing results from 1 % of all rounds on.
+/// A short form of the uptime. It adds the doubtful, maintenance and unknown rounds, if a kind has at least 1 % of
+/// all rounds.
 fn uptime_text(total: &UptimeShare) -> String {
     let all = total.rounds + total.maintenance + total.unknown;
     let mut text = format!("uptime {}, {}", total.percent, pluralize(&total.days, "day", "days"));
@@ -118,7 +121,7 @@ fn draw(fields: impl Iterator<Item = (String, &'static str)>) -> String {
     )
 }
 
-/// The approximate width in Verdana of 11 pixels.
+/// The approximate width of a character in pixels, in Verdana at size 11.
 const fn glyph_width(glyph: char) -> usize {
     match glyph {
         'i' | 'l' | 'j' => 3,

@@ -93,7 +93,8 @@ pub async fn ban(
     require_members(&app, key, nodes.clone()).await?;
 
     let first = nodes.first().copied();
-    let request = BanRequest { first, is_single: body.node.is_some(), rounds, reason: body.reason.clone() };
+    let has_node_field = body.node.is_some();
+    let request = BanRequest { first, has_node_field, rounds, reason: body.reason.clone() };
 
     if body.dry_run {
         if nodes.len() > 1 {
@@ -104,7 +105,7 @@ pub async fn ban(
         return Ok(ChangeResponse(StatusCode::OK, preview));
     }
 
-    // The ban of one member works at every feature level.
+    // `Operation::Ban` works at every feature level, so a single member is banned with it.
     let operation = match first.filter(|_| nodes.len() == 1) {
         Some(node) => Operation::Ban { node, rounds },
         None => Operation::BanNodes { nodes, rounds },
@@ -120,7 +121,7 @@ struct BanRequest {
     /// The first node that the request names.
     first: Option<NodeId>,
     /// Whether the request has the field `node`, and not `nodes`.
-    is_single: bool,
+    has_node_field: bool,
     rounds: u64,
     reason: String,
 }
@@ -145,8 +146,8 @@ impl BanRequest {
 
     fn answer(&self, count: u64, until: RoundId, state: &Cluster) -> Banned {
         Banned {
-            node: self.first.filter(|_| self.is_single).map(|node| node.to_string()),
-            changed: (!self.is_single).then_some(count),
+            node: self.first.filter(|_| self.has_node_field).map(|node| node.to_string()),
+            changed: (!self.has_node_field).then_some(count),
             until_round: until.0,
             until_ms: state.round_end_ms(until),
             reason: self.reason.clone(),

@@ -35,33 +35,36 @@ pub async fn check_node(
     app.peek(move |state| if state.members.contains_key(&node) { Ok(()) } else { Err(no_member(&node, state)) })
         .await??;
 
-    // The time limit of a check can be longer than that of a request, whose end must not cancel the check.
+    // A check can take longer than a request may. It runs in its own task, so that a timeout does not cancel it.
     let part = Arc::clone(&app.part);
     let task = tokio::spawn(async move { part.checks.check_now(part.node, node).await });
-    let (check, stored) = task.await.map_err(|_| Problem::of(Code::OutcomeUnknown))?.map_err(problem)?;
+    let (check, is_stored) = task.await.map_err(|_| Problem::of(Code::OutcomeUnknown))?.map_err(problem)?;
 
-    let checked = app.part.checks.latest();
-    let answer = app.read_changed(move |state| describe(&node, check, stored, checked.as_deref(), state)).await??;
+    let last_round = app.part.checks.latest();
+    let read = app.read_changed(move |state| describe(&node, check, is_stored, last_round.as_deref(), state));
+    let answer = read.await??;
     Ok(ChangeResponse(StatusCode::OK, answer))
 }
 
+/// The answer to a spot check. `last_round` has the regular checks of the last settled round.
 fn describe(
     node: &NodeId,
     check: CheckView,
-    stored: bool,
-    checked: Option<&CheckedRound>,
+    is_stored: bool,
+    last_round: Option<&CheckedRound>,
     state: &Cluster,
 ) -> Result<NodeChecked, Problem> {
     let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
+    // A ban or a suspension ends with a settlement, so it lasts at least through the current round.
     let last_excluded = member.hot.until.max(state.meta.settled.next());
 
     Ok(NodeChecked {
         node: node.to_string(),
         name: non_empty(&member.profile.name),
         check,
-        stored,
+        stored: is_stored,
         in_pool: state.is_in_pool(member),
-        state: StateView::of(node, member, MemberChecks::latest(node, checked, state).as_ref(), state),
+        state: StateView::of(node, member, MemberChecks::latest(node, last_round, state).as_ref(), state),
         excluded_until_ms: member.hot.standing.is_excluded().then(|| state.round_end_ms(last_excluded)),
     })
 }

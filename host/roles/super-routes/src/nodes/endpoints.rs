@@ -35,12 +35,11 @@ pub async fn approve_endpoint(
 /// Reads the fields `endpoint` and `server_name` of a request.
 pub fn parse_endpoint(app: &App, endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
     let level = app.part.group.read(|state| state.meta.level);
-    Endpoint::parse(endpoint, server_name.unwrap_or_default()).map(|endpoint| endpoint.at_level(level)).map_err(
-        |error| {
-            let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
-            Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
-        },
-    )
+    let parsed = Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
+        let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
+        Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
+    })?;
+    Ok(parsed.at_level(level))
 }
 
 /// Withdraws the approval of a member's endpoint.

@@ -63,15 +63,16 @@ pub async fn set_labels(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<LabelsBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
+    // A label without a value gets the empty text, which removes the label.
     let mut labels: BTreeMap<_, _> =
         body.labels.into_iter().map(|(key, value)| (key, value.unwrap_or_default())).collect();
-    let plan = app.read(app.await_linearizable().await?, move |state| {
+    let converted = app.read(app.await_linearizable().await?, move |state| {
         let node = state.latest_key(&node);
         let mut notes: Vec<String> = state.convert_row(&mut labels)?.iter().map(ToString::to_string).collect();
         notes.extend(state.values_lost_by_row(node, &labels).map(|lost| lost.to_string()));
         Ok::<_, kernel::Rejection>((node, labels, notes))
     });
-    let (node, labels, notes) = plan.await?.body?;
+    let (node, labels, notes) = converted.await?.body?;
 
     let operation = Operation::SetLabels { node, labels: labels.into_iter().collect() };
     let mut response = apply_change(&app, by.about_members(vec![node]), body.reason, operation).await?;
@@ -93,7 +94,7 @@ pub async fn set_label_table(
     app.require(Feature::Quantities).await?;
     let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
 
-    // The copy is cheap, and the plan then holds no lock.
+    // A copy of the state is cheap, and planning on the copy holds no lock.
     let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
     let named = candidates(&app, body.rows.iter().map(node_text).collect()).await?;
     let shared = Arc::clone(&change);
@@ -106,7 +107,7 @@ pub async fn set_label_table(
     Ok(ChangeResponse(StatusCode::OK, answer))
 }
 
-/// Names are in lower case, but spreadsheet programs capitalise words.
+/// The text by which a row names its node. A name is put in lower case, because spreadsheet programs capitalise words.
 fn node_text(row: &LabelRowBody) -> String {
     let text = row.node.trim();
     let lower = text.to_lowercase();
@@ -123,7 +124,7 @@ fn resolve_row(row: &LabelRowBody, named: &Candidates) -> LabelRow {
     LabelRow { nodes, labels: labels.collect() }
 }
 
-/// The answer, and the operation that makes it true.
+/// The answer to a table, and the operation to propose. A repeated request, a dry run and an empty table have none.
 fn plan(
     body: &LabelTableBody,
     named: &Candidates,
@@ -137,6 +138,7 @@ fn plan(
     let table = plan.table();
     let answer = LabelsSet { preview_digest: table.digest().to_string(), ..LabelsSet::of(&plan, state) };
 
+    // A repeated request reports the number of changes that its first attempt made.
     if let Some(Reply::Changed { count }) = change.first_reply(state)? {
         let unchanged = (answer.unchanged + answer.changed).saturating_sub(count);
         return Ok((

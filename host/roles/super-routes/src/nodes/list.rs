@@ -1,7 +1,10 @@
 //! The list of nodes, with its filters and orders.
+//!
+//! A page is built in one of two ways. [`page`] follows the order of the public keys, and reads only as many members as
+//! it needs. `SortedNodes` serves any other order, and must read all members.
 
 use std::collections::BTreeSet;
-use std::ops::{RangeBounds as _, RangeInclusive};
+use std::ops::{Bound, RangeBounds as _, RangeInclusive};
 
 use api::problem::{Code, Problem};
 use api::sorting::STANDINGS;
@@ -144,7 +147,7 @@ impl TryFrom<String> for OwnerFilter {
 /// A node that can appear in the list.
 #[derive(Clone, Copy, Debug)]
 pub enum Row<'a> {
-    /// A follower.
+    /// A follower or a listed node.
     Member(&'a Member),
     /// A node of another role.
     Other(OtherNode<'a>),
@@ -281,8 +284,10 @@ pub async fn nodes(
     let observations = Observations::read(&app, caller)?;
     let order = query.sort.as_deref().map(Order::parse).transpose()?;
 
-    // The links of such a page can name any member, so a key gets a sorted page, without values if it asks for no order.
-    if order.is_none() && observations.only_about.is_none() {
+    // The links of a page in key order can name any member. A caller that may see only its own nodes therefore gets a
+    // sorted page, even if it asks for no order.
+    let may_see_all = observations.only_about.is_none();
+    if order.is_none() && may_see_all {
         let seek = query.seek::<NodeId>()?;
         let freshness = app.await_freshness(query.level()).await?;
         let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
@@ -308,22 +313,31 @@ struct SortedNodes {
 impl SortedNodes {
     fn add_member(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
         let row = Row::Member(member);
-        if self.query.matches(node, row, &self.observations, state) {
-            let value = self.order.and_then(|order| order.value(node, row, &self.observations, state));
-            self.page.add(node, value);
-        }
+        add_if_matching(&mut self.page, (node, row), &self.query, self.order, &self.observations, state);
     }
 
     /// Adds the nodes that are not members, and describes the nodes of the page.
     fn finish(mut self, state: &Cluster) -> Nodes {
         for (node, other) in self.observations.others(state) {
             let row = Row::Other(other);
-            if self.query.matches(&node, row, &self.observations, state) {
-                let value = self.order.and_then(|order| order.value(&node, row, &self.observations, state));
-                self.page.add(&node, value);
-            }
+            add_if_matching(&mut self.page, (&node, row), &self.query, self.order, &self.observations, state);
         }
         view_sorted(self.page, &self.observations, state)
+    }
+}
+
+/// Adds a node with its sort value to the page, if the node matches the query.
+fn add_if_matching(
+    page: &mut SortedPage,
+    (node, row): (&NodeId, Row<'_>),
+    query: &NodesQuery,
+    order: Option<Order>,
+    observations: &Observations,
+    state: &Cluster,
+) {
+    if query.matches(node, row, observations, state) {
+        let value = order.and_then(|order| order.value(node, row, observations, state));
+        page.add(node, value);
     }
 }
 
@@ -357,29 +371,8 @@ pub fn page(
     let (range, skipped) = paging::ranges(seek);
 
     let candidates = query.candidates(state);
-    let members: Box<dyn DoubleEndedIterator<Item = (&NodeId, &Member)>> = match &candidates {
-        Some(keys) => Box::new(keys.range(range).filter_map(|node| Some((node, state.members.get(node)?)))),
-        None => Box::new(state.members.range(range)),
-    };
-
-    let mut rows = Vec::new();
-    let mut last_read = None;
-    let mut stopped_at = None;
-    for (read, (node, member)) in direction.order(members).enumerate() {
-        if read == max_rows {
-            stopped_at = last_read;
-            break;
-        }
-
-        last_read = Some(*node);
-        let row = Row::Member(member);
-        if query.matches(node, row, observations, state) {
-            rows.push((*node, row));
-        }
-        if rows.len() > limit {
-            break;
-        }
-    }
+    let scan = Scan { candidates: candidates.as_ref(), range, direction, limit, max_rows };
+    let ScannedMembers { mut rows, stopped_at } = scan_members(&scan, query, observations, state);
 
     let others = observations.others(state);
     for (node, other) in &others {
@@ -392,6 +385,7 @@ pub fn page(
     }
     rows.sort_by_key(|(node, _)| *node);
 
+    // The page links back only if some node lies behind the position from which it starts.
     let has_skipped = skipped.is_some_and(|skipped| {
         state.members.range(skipped).next().is_some() || others.keys().any(|node| skipped.contains(node))
     });
@@ -403,6 +397,57 @@ pub fn page(
         total: None,
         nodes: page.items.iter().map(|(node, row)| row.view(node, observations, state)).collect(),
     }
+}
+
+/// Which members are read for a page in the order of the public keys.
+struct Scan<'a> {
+    /// The only members that can match; `None` if each member can.
+    candidates: Option<&'a BTreeSet<NodeId>>,
+    range: (Bound<NodeId>, Bound<NodeId>),
+    direction: Direction,
+    /// The size of the page.
+    limit: usize,
+    /// Maximum number of members that are read, whether they match or not.
+    max_rows: usize,
+}
+
+struct ScannedMembers<'a> {
+    /// The members that match. One more than the size of the page shows that another page follows.
+    rows: Vec<(NodeId, Row<'a>)>,
+    /// The last member that was read, if `max_rows` ended the scan. The next page continues from there.
+    stopped_at: Option<NodeId>,
+}
+
+fn scan_members<'a>(
+    scan: &Scan<'a>,
+    query: &NodesQuery,
+    observations: &Observations,
+    state: &'a Cluster,
+) -> ScannedMembers<'a> {
+    let members: Box<dyn DoubleEndedIterator<Item = (&NodeId, &Member)>> = match scan.candidates {
+        Some(keys) => Box::new(keys.range(scan.range).filter_map(|node| Some((node, state.members.get(node)?)))),
+        None => Box::new(state.members.range(scan.range)),
+    };
+
+    let mut rows = Vec::new();
+    let mut last_read = None;
+    let mut stopped_at = None;
+    for (read, (node, member)) in scan.direction.order(members).enumerate() {
+        if read == scan.max_rows {
+            stopped_at = last_read;
+            break;
+        }
+
+        last_read = Some(*node);
+        let row = Row::Member(member);
+        if query.matches(node, row, observations, state) {
+            rows.push((*node, row));
+        }
+        if rows.len() > scan.limit {
+            break;
+        }
+    }
+    ScannedMembers { rows, stopped_at }
 }
 
 /// Whether a key comes no later than `last` in this direction.

@@ -26,6 +26,7 @@ struct Forecast {
     went_down: bool,
 }
 
+/// The sums over all forecasts for one horizon.
 #[derive(Clone, Copy, Default)]
 struct Sums {
     forecasts: f64,
@@ -33,7 +34,9 @@ struct Sums {
     chances: f64,
     squared_errors: f64,
     log_loss: f64,
+    /// Number of forecasts that were among the highest 1 % of their hour.
     top: f64,
+    /// Number of those forecasts whose member went down.
     top_failures: f64,
 }
 
@@ -59,6 +62,7 @@ impl Sums {
     }
 
     fn score(self, hours: u32) -> HorizonScore {
+        // Skill is measured against a constant forecast of the observed share. These are its squared errors.
         let errors_of_constant = self.failures * (1.0 - self.failures / self.forecasts.max(1.0));
 
         HorizonScore {

@@ -94,7 +94,8 @@ impl Histogram {
     }
 }
 
-/// Each constant changed alone, and both together, which keeps the assumed rate and changes its weight.
+/// Multiplies or divides the constants by `step`: each alone, and both together. Changing both keeps the assumed rate,
+/// and changes only its weight.
 fn neighbours(prior: Prior, step: f64) -> impl Iterator<Item = Prior> {
     let powers = [(1, 0), (-1, 0), (0, 1), (0, -1), (1, 1), (-1, -1)];
     powers.into_iter().map(move |(failures_power, hours_power)| Prior {
