@@ -1,4 +1,5 @@
-//! The policies of all slots.
+//! The route that lists the policies of all slots, and its `ETag`. The submodules stage, approve, simulate and
+//! activate policies, and report their decisions.
 
 pub mod activation;
 pub mod approvals;
@@ -9,11 +10,11 @@ pub mod stage;
 pub mod warnings;
 mod withheld;
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use api::problem::Problem;
 use api::view::PoliciesView;
 use axum::extract::State;
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-
 use kernel::Digest;
 use kernel::State as Cluster;
 use kernel::policies::interface::Slot;
@@ -29,15 +30,17 @@ pub fn etag(tag: Digest, state: &Cluster) -> Tag {
     Tag::with_variant(tag, variant(state))
 }
 
+/// A number for the parts of the view that can change while the tag stays: the progress of uploads, the interval of
+/// rounds, the dates of scheduled activations, and the memories of policies.
 fn variant(state: &Cluster) -> u64 {
-    // The answer also shows the progress of uploads. An interval fits into the lower half of the number.
+    // The interval fits into the lower 32 bits, so the uploaded bytes get the upper ones.
     let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
-    let variant = (uploaded << 32) + state.meta.settings.interval_ms;
+    let base = (uploaded << 32) + state.meta.settings.interval_ms;
 
     let scheduled = Slot::ALL.into_iter().filter_map(|slot| state.slot(slot).row.scheduled);
     let dates = scheduled.map(|scheduled| state.round_start_ms(scheduled.round));
     let memories = Slot::OF_ROUNDS.map(|slot| memory_variant(&state.memories(slot)));
-    dates.chain(memories).fold(variant, u64::wrapping_add)
+    dates.chain(memories).fold(base, u64::wrapping_add)
 }
 
 /// Covers what rounds change about the memory of a slot.
@@ -58,13 +61,13 @@ pub async fn policies(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<PoliciesView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let rounds = app.read(freshness, PoliciesView::rounds).await?.body;
+    let round_ids = app.read(freshness, PoliciesView::rounds).await?.body;
 
     let part = app.part.clone();
     let read = app.history(
         freshness,
         move |store| {
-            rounds.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
+            round_ids.into_iter().filter_map(|round| store.round(round).transpose()).collect::<Result<Vec<_>, _>>()
         },
         move |rounds, state| {
             let compiling: Vec<Digest> =
@@ -72,7 +75,8 @@ pub async fn policies(
             let mut view = PoliciesView::of(state, &rounds);
             view.show_compiling(part.node, &compiling);
 
-            // The end of a compilation changes the answer, but not the state.
+            // The end of a compilation changes the answer, but not the state. Reversed, the count lands in the highest
+            // bits, away from the interval and the uploaded bytes.
             let variant = variant(state) ^ (compiling.len() as u64).reverse_bits();
             (Tag::with_variant(state.policies_tag(), variant), view)
         },

@@ -1,4 +1,7 @@
 //! What nodes earned by day or month, as JSON or as a CSV file.
+//!
+//! The route finds the nodes of a [`Selection`] in the state, and `calendar` gives the periods. A [`Request`] then
+//! reads the sums from history. `caveats` says how exact they are, and `payments` adds what payouts paid for them.
 
 mod calendar;
 pub(super) mod caveats;
@@ -93,19 +96,19 @@ pub async fn earnings(
     let selection = Selection::parse(&query)?;
 
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    let own = OwnNodes::of_address_reader(&app, caller).await?;
-    match (&selection, caller.only_about(&app)) {
-        (Selection::Owner(owner), Some(key)) if *owner != key => return Err(not_own()),
-        (Selection::All, Some(_)) => return Err(not_own()),
-        _ => {}
+    let address_scope = OwnNodes::of_address_reader(&app, caller).await?;
+    // In a private network, a key token is limited to its own nodes in everything, not only in addresses.
+    let mut read_scope = None;
+    if let Some(caller_key) = caller.only_about(&app) {
+        selection.check_access(caller_key)?;
+        read_scope = address_scope.as_ref();
     }
 
-    let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());
-    let nodes = selection.find(&app, freshness, only_own).await?;
+    let nodes = selection.find(&app, freshness, read_scope).await?;
     let owner = if let Selection::Owner(owner) = selection { Some(owner) } else { None };
     let Range { start, end } = calendar.times();
     let payouts = app.read(freshness, move |state| state.payout_candidates(start, end)).await?.body;
-    let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, own };
+    let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, address_scope };
 
     let format = Format::requested(query.format, &headers);
     // The answer can have megabytes, so it is written before the state is locked.
@@ -121,7 +124,7 @@ pub async fn earnings(
     })
 }
 
-/// The inner error is the client's.
+/// The outer error is a failure of the store; the inner one is a mistake in the request.
 fn read_and_render(store: &Store, request: Request, format: Format) -> Result<Result<Answer, Problem>, StoreError> {
     let owner = request.owner;
     let earnings = request.answer(store)?;
@@ -154,11 +157,20 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The nodes, each once, ordered by name and key.
-    async fn find(&self, app: &App, freshness: Freshness, only: Option<&OwnNodes>) -> Result<Vec<Node>, Problem> {
+    /// Refuses a selection that goes beyond the nodes of the caller's key. [`Self::find`] checks a list of keys.
+    fn check_access(&self, caller_key: NodeId) -> Result<(), Problem> {
+        match self {
+            Self::Keys(_) => Ok(()),
+            Self::Owner(owner) if *owner == caller_key => Ok(()),
+            Self::Owner(_) | Self::All => Err(not_own()),
+        }
+    }
+
+    /// The nodes, each once, ordered by name and key. With a `scope`, a list of keys may name only nodes in it.
+    async fn find(&self, app: &App, freshness: Freshness, scope: Option<&OwnNodes>) -> Result<Vec<Node>, Problem> {
         let nodes = match self {
             Self::Keys(texts) => {
-                let keys: Vec<NodeId> = match only {
+                let keys: Vec<NodeId> = match scope {
                     Some(own) => texts.iter().map(|text| own.find(text)).collect::<Result<_, _>>()?,
                     None => find_nodes(app, Origin::Query("keys"), texts).await?,
                 };
@@ -176,7 +188,7 @@ impl<'a> Selection<'a> {
             }
         };
 
-        // All lists are in the order of their keys.
+        // Each list above is in the order of its keys, so only the names are left to sort by.
         Ok(by_name(nodes, |node| node.name.as_deref()))
     }
 }
@@ -247,20 +259,21 @@ pub struct Request {
     pub has_start: bool,
     /// The payouts that may have rows of the nodes.
     pub payouts: Vec<Candidate>,
-    /// The nodes whose payout addresses alone the client may see; `None` = all.
-    pub own: Option<OwnNodes>,
+    /// The client may see only the payout addresses of these nodes; `None` if it may see all.
+    pub address_scope: Option<OwnNodes>,
 }
 
 /// The part of the nodes' history that counts for the requested owner; without an owner, all of it.
-struct OwnerScope {
-    /// For each remaining node, the times in which it counts.
+struct OwnedHistory {
+    /// For each node that stays in the request, the times in which its income counts.
     times: Vec<Times>,
-    /// All keys of the nodes that count from their start.
-    keys: BTreeSet<NodeId>,
+    /// The current and earlier keys of the nodes that count from their start. It includes dropped nodes, because a
+    /// payout row without an owner counts for the node's first owner, whenever the row was paid.
+    payout_keys: BTreeSet<NodeId>,
 }
 
 impl Request {
-    /// Reads the sums. The inner error is the client's.
+    /// Reads the sums. The inner error is a mistake in the request.
     pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
         if let Some(node) = self.find_unknown_node(store)? {
             let detail = format!("keys: {node} is not a follower, and history has none with this key");
@@ -268,13 +281,14 @@ impl Request {
             return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
         }
 
+        // The default periods do not begin before the cluster's first round.
         if !self.has_start
             && let Some(first) = store.lines_since()?.filter(|since| since.round == Some(RoundId(1)))
         {
             self.calendar.skip_until(first.now_ms);
         }
 
-        let OwnerScope { times, keys } = self.limit_to_owner(store)?;
+        let OwnedHistory { times, payout_keys } = self.limit_to_owner(store)?;
         let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
         let nodes = earners.len();
         let periods = self.calendar.names.len();
@@ -288,7 +302,7 @@ impl Request {
         let Some(sums) = store.earnings_within(&earners, &times, &self.calendar.edges_ms)? else {
             return Ok(Err(too_many_rows()));
         };
-        let Some(payouts) = self.payments(store, &sums, &keys)? else {
+        let Some(payouts) = self.payments(store, &sums, &payout_keys)? else {
             return Ok(Err(too_many_rows()));
         };
 
@@ -314,30 +328,35 @@ impl Request {
         &self,
         store: &Store,
         sums: &store::Earnings,
-        keys: &BTreeSet<NodeId>,
+        payout_keys: &BTreeSet<NodeId>,
     ) -> Result<Option<Vec<Payment>>, StoreError> {
-        let mut unpaid = BTreeMap::new();
+        // Later payouts are searched for each node that earned in the periods. A row can have an earlier key of the
+        // node, so this maps each of its keys to the current one.
+        let mut current_keys = BTreeMap::new();
         for (node, income) in self.nodes.iter().zip(&sums.income) {
-            if node.may_be_paid && !self.payouts.is_empty() && income.iter().any(|sum| Amounts::of(sum).points > 0) {
+            let may_have_rows = node.may_be_paid && !self.payouts.is_empty();
+            if may_have_rows && income.iter().any(|sum| Amounts::of(sum).points > 0) {
                 let current = node.earner.node;
-                unpaid.extend(store.keys_of(current)?.into_iter().map(|key| (key, current)));
+                current_keys.extend(store.keys_of(current)?.into_iter().map(|key| (key, current)));
             }
         }
-        payments::read(store, &self.payouts, keys, unpaid, self.owner, self.own.as_ref())
+        payments::read(store, &self.payouts, payout_keys, current_keys, self.owner, self.address_scope.as_ref())
     }
 
-    /// Drops the nodes that the owner lost before the periods.
-    fn limit_to_owner(&mut self, store: &Store) -> Result<OwnerScope, StoreError> {
+    /// Finds which income and which payout rows count for the owner. It also drops the nodes that the owner lost before
+    /// the periods.
+    fn limit_to_owner(&mut self, store: &Store) -> Result<OwnedHistory, StoreError> {
         let period = self.calendar.times();
         let mut all_times = Vec::new();
-        let mut keys = BTreeSet::new();
+        let mut payout_keys = BTreeSet::new();
         for node in std::mem::take(&mut self.nodes) {
+            let owns_now = node.lost_ms.is_none();
             let times = match self.owner {
-                Some(owner) => store.owned_times(owner, node.earner, node.lost_ms.is_none())?,
+                Some(owner) => store.owned_times(owner, node.earner, owns_now)?,
                 None => std::iter::once(0..u64::MAX).collect(),
             };
             if times.first().is_some_and(|time| time.start == 0) {
-                keys.extend(store.keys_of(node.earner.node)?);
+                payout_keys.extend(store.keys_of(node.earner.node)?);
             }
             if node.lost_ms.is_none_or(|lost_ms| lost_ms >= period.start) {
                 all_times.push(times);
@@ -345,7 +364,7 @@ impl Request {
             }
         }
 
-        Ok(OwnerScope { times: all_times, keys })
+        Ok(OwnedHistory { times: all_times, payout_keys })
     }
 
     fn view(self, sums: &store::Earnings, payouts: Vec<Payment>, owner_notes: Vec<String>) -> Earnings {
@@ -355,8 +374,8 @@ impl Request {
 
         let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
         let mut periods = Vec::new();
-        for ((period, (&from_ms, &to_ms)), found) in names.into_iter().zip(spans).zip(&sums.caveats) {
-            let status = caveats::status(found);
+        for ((period, (&from_ms, &to_ms)), of_period) in names.into_iter().zip(spans).zip(&sums.caveats) {
+            let status = caveats::status(of_period);
             periods.push(EarningsPeriod { period, from_ms, to_ms, status, total: Amounts::default() });
         }
 

@@ -63,12 +63,12 @@ pub async fn entries(
     }
 
     let freshness = app.await_freshness(query.level()).await?;
-    let found = app.history(
+    let lookup = app.history(
         freshness,
         move |store| is_in_history(store, owner),
         move |is_in_history, state| Account::find(owner, is_in_history, state),
     );
-    let ReadResponse { applied, body, .. } = found.await?;
+    let ReadResponse { applied, body, .. } = lookup.await?;
     let account = body?;
 
     if is_csv {
@@ -77,21 +77,22 @@ pub async fn entries(
         return Ok(response);
     }
 
-    let page = app.history(
+    let has_total = seek.is_none() && period != Period::ALL;
+    let response = app.history(
         freshness,
         move |store| {
-            let total = if seek.is_none() && period != Period::ALL { account.total(store, period)? } else { None };
-            Ok((account.read_checked(store, period, seek, limit)?, total, store.lines_since()?))
+            let total = if has_total { account.total(store, period)? } else { None };
+            Ok((account.checked_page(store, period, seek, limit)?, total, store.lines_since()?))
         },
-        move |(page, total, since), state| {
-            page.map(|page| Entries {
+        move |(page_or_problem, total, since), state| {
+            page_or_problem.map(|page| Entries {
                 entries: page.items.iter().map(|item| EntryView::of(item, account.key(), state)).collect(),
                 total,
                 links: history_links(&page, seek.as_ref(), since, state),
             })
         },
     );
-    Ok(page.await?.transpose()?.into_response())
+    Ok(response.await?.transpose()?.into_response())
 }
 
 fn is_in_history(store: &Store, owner: AccountOwner) -> Result<bool, StoreError> {
@@ -136,19 +137,20 @@ impl Account {
 
         Ok(sums.and_then(|sums| {
             let income = sums.income.first()?.first()?;
-            let found = sums.caveats.first()?;
+            let of_period = sums.caveats.first()?;
             let earnings = Amounts::of(income);
             Some(EntriesTotal {
                 amount: earnings.points.saturating_add(income.moved),
                 earnings,
-                status: caveats::status(found),
-                notes: caveats::notes([("this period", found)]),
+                status: caveats::status(of_period),
+                notes: caveats::notes([("this period", of_period)]),
             })
         }))
     }
 
-    /// Reads a page, unless its position or an edge of the period lies within rounds that were added up.
-    fn read_checked(
+    /// Reads a page for a client. History replaces old rounds with one sum per day, which cannot be divided. So the
+    /// inner error refuses a position, or an edge of the period, that lies within such a sum.
+    fn checked_page(
         self,
         store: &Store,
         period: Period,
@@ -156,8 +158,10 @@ impl Account {
         limit: usize,
     ) -> Result<Result<Page<AccountLine, LineKey>, Problem>, StoreError> {
         let page = match self.owner {
-            AccountOwner::Treasury => Some(self.read(store, period, seek, limit)?),
-            AccountOwner::Key(_) => store.continue_account(seek, |seek| self.read(store, period, seek, limit))?,
+            AccountOwner::Treasury => Some(self.page_in_period(store, period, seek, limit)?),
+            AccountOwner::Key(_) => {
+                store.continue_account(seek, |seek| self.page_in_period(store, period, seek, limit))?
+            }
         };
 
         // The edges are checked after the reading, because history can add up more rounds at any moment.
@@ -177,7 +181,7 @@ impl Account {
     }
 
     /// Reads a page of the lines in a period.
-    fn read(
+    fn page_in_period(
         self,
         store: &Store,
         period: Period,
@@ -185,15 +189,16 @@ impl Account {
         limit: usize,
     ) -> Result<Page<AccountLine, LineKey>, StoreError> {
         if period == Period::ALL {
-            return self.read_all(store, seek, limit);
+            return self.unfiltered_page(store, seek, limit);
         }
 
+        // These keys are approximate: the lines next to them can lie outside of the period.
         let (start, end) = store.line_keys_between(period.from_ms, period.to_ms)?;
-        let mut page = self.read_all(store, Some(seek.unwrap_or(Seek::After(start))), limit)?;
+        let mut page = self.unfiltered_page(store, Some(seek.unwrap_or(Seek::After(start))), limit)?;
 
         let begins_before = page.items.first().is_some_and(|item| item.line.now_ms < period.from_ms);
         let ends_after = page.items.last().is_some_and(|item| item.line.now_ms >= period.to_ms);
-        // Pages outside of the period have no items.
+        // No link leads to a page outside of the period, because that page would be empty.
         page.previous = page.previous.filter(|previous| *previous > start && !begins_before);
         page.next = page.next.filter(|next| *next < end && !ends_after);
         page.items.retain(|item| period.contains(item.line.now_ms));
@@ -201,7 +206,8 @@ impl Account {
         Ok(page)
     }
 
-    fn read_all(
+    /// Reads a page of the account's lines, whatever their time.
+    fn unfiltered_page(
         self,
         store: &Store,
         seek: Option<Seek<LineKey>>,
@@ -256,34 +262,48 @@ async fn csv_response(app: App, account: Account, period: Period, query: &Entrie
         (None, None) => {}
     }
 
-    let start = (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 });
     let total = app.history(Freshness::LOCAL, move |store| account.total(store, period), |total, _| total).await?.body;
     let notes = total.map(|total| total.notes).unwrap_or_default();
 
-    let first = read_csv(app.clone(), account, period, start, Some(notes.clone())).await?;
-    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, Some(after), None));
+    let first = read_csv(app.clone(), account, period, CsvPage::First { notes: notes.clone() }).await?;
+    let body = csv_file::in_parts(first, move |after| read_csv(app.clone(), account, period, CsvPage::After(after)));
     Ok(csv_file::with_notes(csv_file::response(&words, body), &notes))
 }
 
-/// Reads a page of a CSV file, and the position after which the next one begins. Only the first page has `notes`.
+/// Which page of a CSV file to read. Only the first one has the header and the notes.
+enum CsvPage {
+    First { notes: Vec<String> },
+    After(LineKey),
+}
+
+/// Reads a page of a CSV file, and the position after which the next one begins.
 async fn read_csv(
     app: App,
     account: Account,
     period: Period,
-    after: Option<LineKey>,
-    notes: Option<Vec<String>>,
+    wanted: CsvPage,
 ) -> Result<csv_file::Part<LineKey>, Problem> {
-    let page = app.history(
+    let after = match &wanted {
+        // A file begins with the oldest line. Without a period or a position, the store would return the newest page.
+        CsvPage::First { .. } => (period == Period::ALL).then_some(LineKey { index: LogIndex(0), part: 0 }),
+        CsvPage::After(key) => Some(*key),
+    };
+    let (header, notes) = match wanted {
+        CsvPage::First { notes } => (Some(COLUMNS), notes),
+        CsvPage::After(_) => (None, Vec::new()),
+    };
+
+    let response = app.history(
         Freshness::LOCAL,
-        move |store| account.read_checked(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
-        move |page, state| {
-            let page = page?;
-            let items = page.items.iter().zip(note_cells(notes.as_deref().unwrap_or_default()));
+        move |store| account.checked_page(store, period, after.map(Seek::After), MAX_PAGE_ITEMS.into()),
+        move |page_or_problem, state| {
+            let page = page_or_problem?;
+            let items = page.items.iter().zip(note_cells(&notes));
             let rows = items.map(|(item, notes)| csv_line(EntryView::of(item, account.key(), state), notes));
-            Ok::<_, Problem>((csv_file::lines(notes.is_some().then_some(COLUMNS), rows)?, page.next))
+            Ok::<_, Problem>((csv_file::lines(header, rows)?, page.next))
         },
     );
-    page.await?.body
+    response.await?.body
 }
 
 fn csv_line(entry: EntryView, notes: String) -> [String; COLUMNS.len()] {

@@ -45,8 +45,9 @@ pub async fn statements(
                 latest: latest.as_ref().map(StatementView::of),
                 round: state.meta.settled.0,
                 next_round: state.next_statement_round().map(|round| round.0),
-                off_reason: state.statement_rounds().is_none().then(|| off_reason(state).0.into()),
+                off_reason: state.statement_rounds().is_none().then(|| why_off(state).reason.into()),
                 quorum: state.quorum(),
+                // Validators report their progress only to the leader.
                 validators: (state.meta.leader == Some(node)).then(|| progress.collect()),
             }
         },
@@ -93,7 +94,7 @@ pub async fn node_statement(
 
 fn none_sealed(state: &Cluster) -> Problem {
     let Some(next) = state.next_statement_round() else {
-        let (reason, hint) = off_reason(state);
+        let WhyOff { reason, hint } = why_off(state);
         return Problem::new(Code::NoStatement, format!("this cluster makes no statements: {reason}")).hint(hint);
     };
     let settled = state.meta.settled;
@@ -102,12 +103,18 @@ fn none_sealed(state: &Cluster) -> Problem {
 }
 
 /// Why a cluster makes no statements, and the remedy.
-fn off_reason(state: &Cluster) -> (&'static str, &'static str) {
+struct WhyOff {
+    reason: &'static str,
+    hint: &'static str,
+}
+
+fn why_off(state: &Cluster) -> WhyOff {
     if state.validators.set.is_empty() {
-        ("it has no validators", "an operator adds them with `pingward validators add`")
+        WhyOff { reason: "it has no validators", hint: "an operator adds them with `pingward validators add`" }
     } else if state.has(Feature::Statements) {
-        ("statements.rounds is 0", "an operator changes that with `pingward cluster set statements.rounds 360`")
+        let hint = "an operator changes that with `pingward cluster set statements.rounds 360`";
+        WhyOff { reason: "statements.rounds is 0", hint }
     } else {
-        ("not all supers support them", "upgrade all supers to release 0.4.0 or later")
+        WhyOff { reason: "not all supers support them", hint: "upgrade all supers to release 0.4.0 or later" }
     }
 }

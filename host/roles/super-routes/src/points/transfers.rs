@@ -32,13 +32,14 @@ pub async fn transfer(State(app): State<App>, request: Request) -> Result<Change
     let asked = Arc::new(transfer.clone());
     let own_digest = transfer.digest;
     let expires_ms = transfer.expires_ms;
-    let prior = app
+    let lookup = app
         .answer_from_state(move |state| Some((state.answer_to_transfer(&asked)?, state.first_transfer_digest(&asked))));
 
-    let prior = prior.await?;
-    let repeated = prior.is_some();
-    let (reply, digest) = match prior {
-        Some(prior) => prior,
+    let known_answer = lookup.await?;
+    let repeated = known_answer.is_some();
+    // A repeat may have been signed again, and so have another digest. The response has that of the first transfer.
+    let (reply, digest) = match known_answer {
+        Some(answer) => answer,
         None => (part.group.propose(Command::Transfer(transfer)).await?, own_digest),
     };
     let reply = reply.map_err(|reject| Problem::of_signed(reject, expires_ms))?;

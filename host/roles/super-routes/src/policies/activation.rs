@@ -50,15 +50,16 @@ pub async fn activate(
 /// Creates an error with the names of the supers that are not ready; the kernel returns only their seats. `None` if a
 /// majority is ready, because something else prevents the activation then.
 async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
-    let replicas = app.read(Freshness::LOCAL, move |state| {
+    let read = app.read(Freshness::LOCAL, move |state| {
         state.policies.get(&policy).map(|row| replicas(row, state)).unwrap_or_default()
     });
-    let replicas = replicas.await.ok()?.body;
+    let replicas = read.await.ok()?.body;
 
-    let count = replicas.len();
+    let super_count = replicas.len();
     let missing: Vec<ReplicaView> =
         replicas.into_iter().filter(|replica| replica.state != Readiness::Ready.name()).collect();
-    if missing.len() * 2 < count {
+    let is_majority_ready = missing.len() * 2 < super_count;
+    if is_majority_ready {
         return None;
     }
 

@@ -1,4 +1,6 @@
-//! The keys that approve policies, and their approvals.
+//! Approvers: the keys that must sign before a policy, or another change such as a payout, takes effect.
+//!
+//! The routes read and replace the list of approvers, show the changes that wait for them, and accept their signatures.
 
 use api::envelope::Envelope;
 use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload, Payload as _};
@@ -63,9 +65,11 @@ pub async fn change_request(
     });
     let OpenRequest { request, draft } = read.await?.body?;
 
+    // Approvers must see every row that they sign.
+    let has_all_rows = true;
     let detail = app.history(
         freshness,
-        move |store| Ok(draft.map(|draft| draft.finish(store, true)).transpose()),
+        move |store| Ok(draft.map(|draft| draft.finish(store, has_all_rows)).transpose()),
         move |payout, _| payout.map(|payout| ChangeRequestDetail { request, payout }),
     );
     detail.await?.transpose()
@@ -104,7 +108,8 @@ fn is_approver(key: NodeId, state: &Cluster) -> bool {
     state.approvers().is_some_and(|approvers| approvers.keys.iter().any(|approver| approver.key == key))
 }
 
-/// `only_about` is the key of a client that has no other right in a private network.
+/// In a private network, refuses a key token unless its key is an approver's. `only_about` is the key of such a token,
+/// and `None` for a client that may read everything.
 fn check_reader(only_about: Option<NodeId>, state: &Cluster) -> Result<(), Problem> {
     if only_about.is_none_or(|key| is_approver(key, state)) {
         return Ok(());
@@ -207,7 +212,7 @@ async fn store_approval(app: &App, command: Command) -> Result<Approval, Problem
     // An approval that changes nothing is answered from the state, so that clients cannot fill the log.
     let freshness = app.await_linearizable().await?;
     let read = app.read(freshness, move |state| {
-        state.check_approval(&checked).map_err(|rejection| explain(rejection, &checked, state))
+        state.check_approval(&checked).map_err(|rejection| explain_rejection(rejection, &checked, state))
     });
     let is_new = read.await?.body?;
 
@@ -217,7 +222,7 @@ async fn store_approval(app: &App, command: Command) -> Result<Approval, Problem
     Ok(*approval)
 }
 
-fn explain(rejection: Rejection, approval: &Approval, state: &Cluster) -> Problem {
+fn explain_rejection(rejection: Rejection, approval: &Approval, state: &Cluster) -> Problem {
     let problem = Problem::of_signed(rejection, approval.expires_ms);
     if state.approvers().is_none() {
         Problem::new(Code::NotAnApprover, "this cluster has no approvers, so nothing needs an approval")

@@ -1,6 +1,8 @@
 //! What the policies of a slot decided over time, by reason, and when they were swapped.
 //!
-//! Invariant: a request decodes the columns of at most one round for each bucket, and only once for all readers.
+//! The rounds are grouped into buckets. For `reward` and `check`, a bucket shows its last round; for `ban`, the changes
+//! of standing in all its rounds. The head of a round, which is its record without the values of each member, is cheap
+//! to read. Only rewards need those values, so [`RewardCache`] counts them once for all readers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,9 +122,10 @@ fn read(
     slot: Slot,
     window: Window,
 ) -> Result<Decisions, StoreError> {
-    let mut heads = BTreeMap::new();
+    let mut last_heads = BTreeMap::new();
     let mut changes = Vec::new();
     let mut first_round = None;
+    // The outer `None` is before the first round; the inner one is a round without a policy.
     let mut previous_policy: Option<Option<Digest>> = None;
     window.read(store, |bucket, head| {
         let policy = policy_of(&head, slot);
@@ -132,22 +135,23 @@ fn read(
         previous_policy = Some(policy);
 
         first_round.get_or_insert(head.round);
-        heads.insert(bucket, head);
+        last_heads.insert(bucket, head);
     })?;
 
     let mut moves = BTreeMap::new();
     if slot == Slot::Ban
         && let Some(first) = first_round
     {
-        let incomplete = read_moves(store, first, |moved| {
+        let stopped_in = read_moves(store, first, |moved| {
             let of_bucket: &mut Tally = moves.entry(window.bucket_of(moved.round)).or_default();
             of_bucket.add(moved.to.name(), non_empty(&moved.reason), None);
         })?;
-        heads.retain(|bucket, _| incomplete.is_none_or(|round| *bucket > window.bucket_of(round)));
+        // If there were too many moves, the buckets up to that round are incomplete.
+        last_heads.retain(|bucket, _| stopped_in.is_none_or(|round| *bucket > window.bucket_of(round)));
     }
 
     let mut buckets = Vec::new();
-    for (bucket, head) in heads {
+    for (bucket, head) in last_heads {
         let decisions = match slot {
             Slot::Ban => moves.remove(&bucket).unwrap_or_default().into_decisions(),
             Slot::Reward | Slot::Check | Slot::Signing => of_round(store, rewards, ownerless, slot, &head)?,
@@ -155,13 +159,16 @@ fn read(
         buckets.push(DecisionBucket { round: head.round.0, time_ms: head.now_ms, decisions });
     }
 
+    Ok(Decisions { buckets, swaps: describe_swaps(store, changes)? })
+}
+
+fn describe_swaps(store: &Store, changes: Vec<PolicyChange>) -> Result<Vec<Swap>, StoreError> {
     let mut swaps = Vec::new();
     for PolicyChange { round, time_ms, policy } in changes {
         let name = non_empty(&description_of(store, policy)?.name);
         swaps.push(Swap { round: round.0, time_ms, digest: policy.map(|digest| digest.to_string()), name });
     }
-
-    Ok(Decisions { buckets, swaps })
+    Ok(swaps)
 }
 
 /// What the reward policy or the check decided in a round. The other slots decide nothing about most members.
@@ -292,7 +299,7 @@ impl RewardCache {
     }
 }
 
-/// `reasons` is empty if the policy made no decision.
+/// The slices have one item for each member, but `reasons` is empty if the policy made no decision.
 fn count_rewards(
     points: &[i64],
     reasons: &[u16],

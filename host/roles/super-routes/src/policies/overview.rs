@@ -1,4 +1,4 @@
-//! The policies and the points on the first page. Every visitor reads this, so it is made once in a round.
+//! The policies and the points on the network's front page. Every visitor reads this, so it is computed once a round.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use crate::App;
 use crate::response::{ReadResponse, Rendered};
 
 const TOP_EARNERS: usize = 3;
-/// The rounds of this number of the latest changes of standing are searched.
+/// The search for the latest change to each standing goes back this number of changes, and to the start of that round.
 const LATEST_MOVES: usize = 200;
 
 /// What the policies decided last.
@@ -101,6 +101,7 @@ pub async fn page_decisions(
 struct PointSums {
     claimed: i64,
     paid_out: i64,
+    /// The members with the most points, highest first.
     top: BTreeSet<(Reverse<i64>, NodeId)>,
 }
 
@@ -110,7 +111,10 @@ impl PointSums {
         self.paid_out = self.paid_out.saturating_add(member.paid_out().0);
 
         let points = points_of(member);
-        if points > 0 && self.top.insert((Reverse(points), *node)) && self.top.len() > TOP_EARNERS {
+        if points > 0 {
+            self.top.insert((Reverse(points), *node));
+        }
+        if self.top.len() > TOP_EARNERS {
             self.top.pop_last();
         }
     }

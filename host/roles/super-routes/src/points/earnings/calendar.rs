@@ -42,16 +42,18 @@ impl Calendar {
         let dates = Dates { by, zone };
 
         if to.is_none() {
-            to_ms = dates.at(now_ms.max(from_ms)).and_then(|date| dates.start_ms(date, 1)).ok_or_else(too_late)?;
+            let last = dates.first_date_at(now_ms.max(from_ms)).ok_or_else(too_late)?;
+            to_ms = dates.start_ms(last, 1).ok_or_else(too_late)?;
         }
         if from.is_none() {
             let earlier = if by == EarningsBy::Day { -30 } else { -11 };
-            from_ms = dates.at(to_ms - 1).and_then(|date| dates.start_ms(date, earlier)).ok_or_else(too_late)?;
+            let last = dates.first_date_at(to_ms - 1).ok_or_else(too_late)?;
+            from_ms = dates.start_ms(last, earlier).ok_or_else(too_late)?;
         }
 
         let mut names = Vec::new();
         let mut edges_ms = vec![from_ms];
-        let first = dates.at(from_ms).ok_or_else(too_late)?;
+        let first = dates.first_date_at(from_ms).ok_or_else(too_late)?;
         let mut start_ms = from_ms;
         for number in 0.. {
             if start_ms >= to_ms {
@@ -73,7 +75,7 @@ impl Calendar {
         Ok(Self { by, zone_name, names, edges_ms })
     }
 
-    /// Leaves out the periods that end up to a time, but not the last one.
+    /// Drops the periods that have ended by `time_ms`. The last period always stays.
     pub fn skip_until(&mut self, time_ms: u64) {
         let ended = self.edges_ms.iter().skip(1).take_while(|end_ms| **end_ms <= time_ms).count();
         let skipped = ended.min(self.names.len().saturating_sub(1));
@@ -92,15 +94,15 @@ fn too_many_periods(by: EarningsBy) -> Problem {
     Problem::new(Code::BadQuery, detail).hint(hint)
 }
 
-/// The first dates of periods.
+/// Date arithmetic in steps of one period, which is a day or a month. A period is known by its first date.
 struct Dates {
     by: EarningsBy,
     zone: TimeZone,
 }
 
 impl Dates {
-    /// The first date of the period that has a time.
-    fn at(&self, time_ms: u64) -> Option<Date> {
+    /// The first date of the period that contains a time.
+    fn first_date_at(&self, time_ms: u64) -> Option<Date> {
         let date = self.zone.to_datetime(Timestamp::from_millisecond(time_ms.try_into().ok()?).ok()?).date();
         Some(if self.by == EarningsBy::Day { date } else { date.first_of_month() })
     }

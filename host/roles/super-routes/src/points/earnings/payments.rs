@@ -11,42 +11,42 @@ use store::{Store, StoreError};
 use super::MAX_SUMS;
 use crate::access::own::OwnNodes;
 
-/// The rows of a payout that have the same key are one payment.
+/// The rows of a payout that agree in these fields are one payment.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct PaymentKey {
     address: String,
     returned: bool,
 }
 
-/// Adds up the rows of `nodes`; with an `owner`, its rows, and those of `nodes` that have no owner. `None` if there are too
-/// many.
+/// Adds up the rows that [`is_wanted`] selects, by payout and address. `None` if there are too many rows.
 ///
-/// `unpaid` is as in [`Coverage::new`].
+/// `current_keys` maps each key of a node that earned in the period to its current key. [`Coverage`] follows those
+/// nodes into later payouts. With an `address_scope`, the addresses of all other nodes are hidden.
 pub(super) fn read(
     store: &Store,
     candidates: &[Candidate],
     nodes: &BTreeSet<NodeId>,
-    unpaid: BTreeMap<NodeId, NodeId>,
+    current_keys: BTreeMap<NodeId, NodeId>,
     owner: Option<NodeId>,
-    own: Option<&OwnNodes>,
+    address_scope: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
-    let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), unpaid);
+    let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), current_keys);
     let mut payments = Vec::new();
-    let mut count = 0;
+    let mut row_count = 0;
     for candidate in candidates {
         let payout = &candidate.payout;
         let rows = coverage.rows(candidate, |payout, keys| store.payout_rows_of(payout, keys))?;
 
         let mut groups = BTreeMap::<PaymentKey, Vec<PayoutRow>>::new();
         for (position, mut row) in rows.into_iter().filter(|(_, row)| is_wanted(row, nodes, owner)) {
-            count += 1;
-            if let Some(own) = own {
+            row_count += 1;
+            if let Some(own) = address_scope {
                 own.hide_address(&mut row);
             }
             let key = PaymentKey { address: row.address.as_str().into(), returned: payout.is_returned(position) };
             groups.entry(key).or_default().push(row);
         }
-        if count > MAX_SUMS {
+        if row_count > MAX_SUMS {
             return Ok(None);
         }
 
@@ -65,6 +65,7 @@ pub(super) fn read(
     Ok(Some(payments))
 }
 
+/// If both the request and the row name an owner, the owner decides. Otherwise the row must belong to one of `nodes`.
 fn is_wanted(row: &PayoutRow, nodes: &BTreeSet<NodeId>, owner: Option<NodeId>) -> bool {
     match (owner, row.owner) {
         (Some(wanted), Some(paid)) => wanted == paid,

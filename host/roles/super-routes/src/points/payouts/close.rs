@@ -1,4 +1,6 @@
 //! Previewing and closing a payout.
+//!
+//! One route does both: a dry run returns the preview, and any other request proposes the payout to the log.
 
 use std::sync::Arc;
 
@@ -38,15 +40,16 @@ pub async fn close(
     let until_ms = cut_off::parse(body.until.as_deref(), body.tz.as_deref())?;
     wait_for_validators(&app).await?;
 
-    // This comes before the cut-off, because a repeat must get its answer even if history no longer reaches back to it.
+    // A repeated request is answered before the cut-off is computed, because history may no longer reach back that far.
     if until_ms.is_some() || body.dry_run {
         let until = until_ms.map(|until_ms| CutOff::new(until_ms, 0, []));
-        if let Some(answer) = first_answer(&app, by.key, PayoutRequest { until, ..request.clone() }).await? {
+        if let Some(answer) = answer_if_closed(&app, by.key, PayoutRequest { until, ..request.clone() }).await? {
             by.repeat.set();
             return Ok(answer);
         }
     }
 
+    // The points that were earned after the cut-off, and stay with their members.
     let mut later = MembersAndPoints::default();
     if let Some(until_ms) = until_ms {
         app.require(Feature::PayoutTerms).await?;
@@ -64,7 +67,10 @@ pub async fn close(
     Ok(closed(payout, *is_new))
 }
 
-/// Validators report only to the leader. Another super waits for the whole time, because the leader may have started with it.
+/// Shortly after a start, waits for the first reports of the validators, which may show that this super has old data.
+///
+/// Validators report only to the leader. Any other super waits until the time for those reports is over, because the
+/// leader may have started at the same moment.
 async fn wait_for_validators(app: &App) -> Result<(), Problem> {
     let freshness = app.await_linearizable().await?;
     let reporting = app.read(freshness, |state| state.statement_rounds().map(|_| state.validators.keys())).await?.body;
@@ -74,24 +80,24 @@ async fn wait_for_validators(app: &App) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The answer to a request whose name is closed already.
-async fn first_answer(
+/// The answer for a name that is closed already; `None` if no payout has the name.
+async fn answer_if_closed(
     app: &App,
-    key: Option<Digest>,
+    idempotency_key: Option<Digest>,
     request: PayoutRequest,
 ) -> Result<Option<ChangeResponse<PayoutAnswer>>, Problem> {
     let freshness = app.await_linearizable().await?;
-    app.read(freshness, move |state| find_first_answer(state, key, &request)).await?.body
+    app.read(freshness, move |state| find_closed_answer(state, idempotency_key, &request)).await?.body
 }
 
-fn find_first_answer(
+fn find_closed_answer(
     state: &Cluster,
-    key: Option<Digest>,
+    idempotency_key: Option<Digest>,
     request: &PayoutRequest,
 ) -> Result<Option<ChangeResponse<PayoutAnswer>>, Problem> {
     state.repeats_payout(request)?;
     let Some(payout) = state.payout(&request.name) else { return Ok(None) };
-    Ok(Some(closed(payout, was_closed_by(state, key, payout))))
+    Ok(Some(closed(payout, was_closed_by(state, idempotency_key, payout))))
 }
 
 /// Whether the request with this idempotency key has closed the payout.
@@ -158,9 +164,13 @@ fn compute_preview(
     now_ms: u64,
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     // The rows and the digest must come from the same state.
-    let (draft, digest, waits_in) = match part.group.read(|state| plan_preview(state, &body.reason, request, now_ms))? {
-        PreviewPlan::Closed(payout) => return Ok(closed(&payout, false)),
-        PreviewPlan::New { draft, digest, waits_in } => (draft, digest, waits_in),
+    let plan = part.group.read(|state| plan_preview(state, &body.reason, request, now_ms))?;
+    let NewPayout { draft, digest, waits_in } = match plan {
+        PreviewPlan::Closed(payout) => {
+            let is_new = false;
+            return Ok(closed(&payout, is_new));
+        }
+        PreviewPlan::New(new) => *new,
     };
 
     let mut preview = draft.finish(&part.store, body.all_rows)?;
@@ -177,12 +187,15 @@ fn compute_preview(
 enum PreviewPlan {
     /// The name is closed already.
     Closed(Box<Payout>),
-    New {
-        draft: Box<Draft>,
-        digest: Option<Digest>,
-        /// The number of the request in which the payout waits for approvers, if there is one.
-        waits_in: Option<u64>,
-    },
+    New(Box<NewPayout>),
+}
+
+/// A payout that is not closed yet.
+struct NewPayout {
+    draft: Draft,
+    digest: Option<Digest>,
+    /// The number of the request in which the payout waits for approvers, if there is one.
+    waits_in: Option<u64>,
 }
 
 fn plan_preview(state: &Cluster, reason: &str, request: &PayoutRequest, now_ms: u64) -> Result<PreviewPlan, Problem> {
@@ -193,9 +206,9 @@ fn plan_preview(state: &Cluster, reason: &str, request: &PayoutRequest, now_ms: 
         PayoutPlan::Closed(payout) => Ok(PreviewPlan::Closed(Box::new(payout))),
         PayoutPlan::New(payout, rows) => {
             let digest = state.payout_digest(request.until.as_ref(), &rows);
-            let draft = Box::new(Draft::new(state, payout, rows, now_ms));
+            let draft = Draft::new(state, payout, rows, now_ms);
             let waits_in = state.requested_close(request).map(|(open, ..)| open.number);
-            Ok(PreviewPlan::New { draft, digest, waits_in })
+            Ok(PreviewPlan::New(Box::new(NewPayout { draft, digest, waits_in })))
         }
     }
 }

@@ -1,8 +1,11 @@
 //! The cut-off of a payout: which part of each member's earned points is older than a time.
 //!
-//! That part is the balance less the income since then, which `earnings` also reports. So a claim takes the oldest points
-//! first, and a returned row counts as old. Later rounds and penalties change both figures alike, so the difference stays
-//! right while the command is in flight.
+//! That part is the balance minus the income since then, as `earnings` reports it. For example, a member with 100
+//! points who earned 30 since the cut-off is paid 70. So a claim takes the oldest points first, and a returned row
+//! counts as old.
+//!
+//! Later rounds and penalties change balance and income alike, so the difference stays right while the command is in
+//! flight.
 
 use std::sync::Arc;
 
@@ -26,7 +29,9 @@ pub fn parse(until: Option<&str>, zone: Option<&str>) -> Result<Option<u64>, Pro
     let Some(until) = until else {
         return zone.map_or(Ok(None), |_| Err(bad_field("tz", "a time zone needs a cut-off in `until`")));
     };
-    let time_ms = parse_zone(zone.unwrap_or("UTC")).and_then(|(_, zone)| parse_time("until", until, &zone, true));
+    // A day or a month stands for its end.
+    let is_end = true;
+    let time_ms = parse_zone(zone.unwrap_or("UTC")).and_then(|(_, zone)| parse_time("until", until, &zone, is_end));
     time_ms.map(Some).map_err(|problem| Problem { code: Code::BadJson, ..problem })
 }
 
@@ -37,11 +42,12 @@ pub async fn compute(app: &App, until_ms: u64) -> Result<(CutOff, MembersAndPoin
 }
 
 fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), Problem> {
-    // Opening a reader writes the queued results. The first one does most of that before the state is locked.
+    // Opening a reader first writes the store's queued results. This unused reader does most of that work, so that the
+    // reader below holds the lock of the state only briefly.
     drop(part.store.earnings_reader().map_err(store_failed)?);
 
-    // No command is applied under this lock, so the balances and the history end with the same one.
-    let (history, payouts, balances) = part.group.read(|state| -> Result<_, Problem> {
+    // No command is applied under this lock, so the balances and the history end with the same command.
+    let (history, payout_count, balances) = part.group.read(|state| -> Result<_, Problem> {
         check_time(state, until_ms)?;
         let balances = positive_balances(state);
         let history = part.store.earnings_reader().map_err(store_failed)?;
@@ -66,7 +72,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
         }
     }
 
-    Ok((CutOff::new(until_ms, payouts, limits), later))
+    Ok((CutOff::new(until_ms, payout_count, limits), later))
 }
 
 /// The earned points of a member.
@@ -91,7 +97,7 @@ fn refusal(why: &str, hint: &str) -> Problem {
 }
 
 fn check_time(state: &Cluster, until_ms: u64) -> Result<(), Problem> {
-    // Up to the cluster's time, history is complete. The kernel's own check sees a later time.
+    // History is complete only up to the cluster's time. The kernel checks this too, but at a later time.
     if until_ms > state.meta.stamp_ms {
         return Err(Rejection::Payout(PayoutError::FutureCutOff { now_ms: state.meta.stamp_ms }).into());
     }

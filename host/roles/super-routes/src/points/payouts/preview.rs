@@ -14,26 +14,34 @@ use super::warnings;
 pub struct Draft {
     payout: Payout,
     rows: Vec<PayoutRow>,
-    search: Option<Search>,
+    /// Looks in earlier payouts for the address at which each member was last paid. `None` if they have no rows.
+    last_addresses: Option<Search>,
     warnings: Vec<PayoutWarning>,
 }
 
 impl Draft {
     pub fn new(state: &Cluster, payout: Payout, rows: Vec<PayoutRow>, now_ms: u64) -> Self {
         Self {
-            search: Search::new(state, &rows),
+            last_addresses: Search::new(state, &rows),
             warnings: warnings::about_terms(state, &payout, now_ms),
             payout,
             rows,
         }
     }
 
-    /// The preview without `later` and `preview_digest`.
+    /// Completes the preview with the addresses that changed since each member's last payment. With `has_all_rows`, the
+    /// preview lists every row, not only a selection.
+    ///
+    /// The caller sets `preview_digest`, and `later`: the points that were earned after the cut-off.
     pub fn finish(self, store: &Store, has_all_rows: bool) -> Result<PayoutPreview, Problem> {
-        let Self { payout, rows, search, mut warnings } = self;
-        let changes = search.map(|search| search.run(&rows, |payout, keys| store.payout_rows_of(payout, keys)));
-        let changes = changes.transpose().map_err(store_failed)?.unwrap_or_default();
+        let Self { payout, rows, last_addresses, mut warnings } = self;
+        let address_changes = match last_addresses {
+            Some(search) => {
+                search.run(&rows, |earlier, keys| store.payout_rows_of(earlier, keys)).map_err(store_failed)?
+            }
+            None => Vec::new(),
+        };
         warnings.extend(warnings::about_amounts(&payout, &rows));
-        Ok(PayoutPreview { warnings, ..PayoutPreview::of(&payout, &rows, changes, has_all_rows) })
+        Ok(PayoutPreview { warnings, ..PayoutPreview::of(&payout, &rows, address_changes, has_all_rows) })
     }
 }

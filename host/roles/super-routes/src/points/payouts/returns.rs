@@ -44,9 +44,9 @@ pub async fn return_rows(
     let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;
 
-    let before = payout.clone();
+    let planned_payout = payout.clone();
     let plan = app.read_limited(Freshness::LOCAL, &app.capacity.lists, move |state| {
-        plan_return(state, &before, rows, &reason, change)
+        plan_return(state, &planned_payout, rows, &reason, change)
     });
     let ReturnPlan { change, rows, planned, warnings, first_reply } = plan.await?.body?;
 
@@ -66,9 +66,9 @@ pub async fn return_rows(
         None => (payout, planned),
     };
 
-    // The reply counts its rows, but does not name them.
-    let own_rows = if returned.members as usize == rows.len() { rows } else { Vec::new() };
-    let largest_rows = ReturnAnswer::largest_of(&payout, &own_rows);
+    // The reply counts its rows, but does not name them. They are the planned rows only if the counts agree.
+    let returned_rows = if returned.members as usize == rows.len() { rows } else { Vec::new() };
+    let largest_rows = ReturnAnswer::largest_of(&payout, &returned_rows);
     let payout = PayoutView::of(&payout);
     let answer = ReturnAnswer { dry_run, returned: returned.into(), largest_rows, warnings, payout };
     Ok(ChangeResponse(StatusCode::OK, answer))
@@ -79,6 +79,7 @@ struct ReturnPlan {
     change: PlannedChange,
     /// The rows to return, each with its position.
     rows: Vec<(u32, PayoutRow)>,
+    /// The number of these rows, and the sum of their points.
     planned: Share,
     warnings: Vec<PayoutWarning>,
     /// The reply that this request has got before, if it is a repeat.

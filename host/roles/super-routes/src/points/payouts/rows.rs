@@ -1,4 +1,7 @@
 //! The rows of a payout, in pages or as a CSV file.
+//!
+//! A plain page and a part of a file read only their own rows. A search or a sort reads all rows that the caller may
+//! see, and cuts the page from the result.
 
 use std::ops::Range;
 
@@ -67,24 +70,27 @@ pub async fn rows(
     }
 
     let sort = query.sort.as_deref().map(|text| parse_sort(text, &[("name", ())])).transpose()?;
+    // `None` keeps the order of the keys.
     let is_descending = sort.map(|((), is_descending)| is_descending);
     let is_selection = query.search.is_some() || is_descending.is_some();
     if is_csv && is_selection {
         return Err(Problem::new(Code::BadQuery, "a CSV file has all rows: `search` and `sort` are not allowed"));
     }
 
-    let found = find(&app, name, query.level()).await;
-    let own = OwnNodes::of_address_reader(&app, caller).await?;
-    if is_csv && own.is_some() {
+    // An error of the lookup waits for the access checks, because it reveals whether the payout exists.
+    let lookup = find(&app, name, query.level()).await;
+    let address_scope = OwnNodes::of_address_reader(&app, caller).await?;
+    if is_csv && address_scope.is_some() {
         let problem = Problem::new(Code::NoToken, "the file has the addresses of all nodes, which are not public");
         return Err(problem.hint("use an operator's token; `pingward earnings` shows your own payouts"));
     }
 
-    let only_own = own.as_ref().filter(|_| caller.only_about(&app).is_some());
+    // In a private network, a key token is limited to its own nodes in everything, not only in addresses.
+    let read_scope = address_scope.as_ref().filter(|_| caller.only_about(&app).is_some());
     // Anybody can create a key, so one without nodes or rows must learn nothing.
-    let is_stranger = only_own.is_some_and(OwnNodes::is_empty);
+    let is_stranger = read_scope.is_some_and(OwnNodes::is_empty);
     let ReadResponse { freshness, applied, body: payout } =
-        found.map_err(|problem| if is_stranger { not_own() } else { problem })?;
+        lookup.map_err(|problem| if is_stranger { not_own() } else { problem })?;
 
     if is_csv {
         let mut response = csv_response(app, payout).await?;
@@ -92,24 +98,27 @@ pub async fn rows(
         return Ok(response);
     }
 
-    let body = if is_selection || only_own.is_some() {
-        let all = match only_own {
+    let body = if is_selection || read_scope.is_some() {
+        let visible = match read_scope {
             Some(own) => read_own_rows(&app, &payout, own).await?,
-            None => hide_addresses(read_all_rows(&app, &payout).await?, own.as_ref()).into_iter().enumerate().collect(),
+            None => {
+                let rows = hide_addresses(read_all_rows(&app, &payout).await?, address_scope.as_ref());
+                rows.into_iter().enumerate().collect()
+            }
         };
-        if is_stranger && all.is_empty() {
+        if is_stranger && visible.is_empty() {
             return Err(not_own());
         }
 
         let search = query.search.unwrap_or_default();
         let selected = app.capacity.lists.run(app.capacity_timeout(), move || {
-            let found = select(all, &search, is_descending);
+            let found = select(visible, &search, is_descending);
             view_selection(&payout, &found, seek, limit)
         });
         selected.await?
     } else {
         let (positions, links) = page(seek, limit, payout.paid.members as usize);
-        let rows = view_rows(&app, &payout, positions, own.as_ref()).await?;
+        let rows = view_rows(&app, &payout, positions, address_scope.as_ref()).await?;
         PayoutRows { payout: PayoutView::of(&payout), rows, total: None, links }
     };
 
@@ -126,9 +135,9 @@ async fn read_own_rows(app: &App, payout: &Payout, own: &OwnNodes) -> Result<Vec
     Ok(rows)
 }
 
-/// This comes before a search, which would otherwise reveal the addresses.
-fn hide_addresses(mut rows: Vec<PayoutRow>, own: Option<&OwnNodes>) -> Vec<PayoutRow> {
-    if let Some(own) = own {
+/// Hides the addresses of the nodes outside of the scope. Call it before a search, which would otherwise reveal them.
+fn hide_addresses(mut rows: Vec<PayoutRow>, address_scope: Option<&OwnNodes>) -> Vec<PayoutRow> {
+    if let Some(own) = address_scope {
         rows.iter_mut().for_each(|row| own.hide_address(row));
     }
     rows
@@ -138,9 +147,9 @@ async fn view_rows(
     app: &App,
     payout: &Payout,
     positions: Range<usize>,
-    own: Option<&OwnNodes>,
+    address_scope: Option<&OwnNodes>,
 ) -> Result<Vec<PayoutRowView>, Problem> {
-    let rows = hide_addresses(read_rows(app, payout.number, positions.clone()).await?, own);
+    let rows = hide_addresses(read_rows(app, payout.number, positions.clone()).await?, address_scope);
     Ok(positions.zip(&rows).map(|(position, row)| PayoutRowView::of(payout, position, row)).collect())
 }
 
@@ -150,7 +159,7 @@ fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<boo
     let mut found: Vec<_> = rows.into_iter().filter(|(_, row)| matches_search(row, &search)).collect();
 
     if let Some(is_descending) = is_descending {
-        // Rows without a name come last in both directions.
+        // Rows without a name come last in both directions, so they sort first if the list is reversed afterwards.
         found.sort_by_cached_key(|(_, row)| (row.name.is_empty() != is_descending, SortValue::of_name(&row.name)));
         if is_descending {
             found.reverse();
@@ -198,7 +207,7 @@ fn page(seek: Option<Seek<u64>>, limit: usize, count: usize) -> (Range<usize>, P
 const COLUMNS: [&str; 6] = ["node", "name", "address", "points", "amount", "returned"];
 
 /// Leaves out the cells of the columns that a payout does not need.
-fn needed<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item = T> + use<T> {
+fn needed_cells<T>(payout: &Payout, cells: [T; COLUMNS.len()]) -> impl Iterator<Item = T> + use<T> {
     let is_needed = [true, true, true, true, payout.price.is_some(), payout.returned.is_some()];
     cells.into_iter().zip(is_needed).filter(|(_, is_needed)| *is_needed).map(|(cell, _)| cell)
 }
@@ -215,8 +224,8 @@ async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Pa
     let end = count.min(start + usize::from(MAX_PAGE_ITEMS));
     let rows = view_rows(&app, &payout, start..end, None).await?;
 
-    let header = (start == 0).then(|| needed(&payout, COLUMNS));
-    let lines = rows.into_iter().map(|row| needed(&payout, csv_cells(row)));
+    let header = (start == 0).then(|| needed_cells(&payout, COLUMNS));
+    let lines = rows.into_iter().map(|row| needed_cells(&payout, csv_cells(row)));
     let text = csv_file::lines(header, lines)?;
     Ok((text, (end < count).then_some(end)))
 }

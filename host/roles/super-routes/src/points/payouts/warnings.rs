@@ -39,7 +39,8 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         warnings.push(PayoutWarning::new(Code::NoDigest, text));
     }
 
-    if payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget) && payout.waiting_points().0 > 0 {
+    let has_budget = payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget);
+    if has_budget && payout.waiting_points().0 > 0 {
         let text = format!(
             "This payout leaves {} waiting. Under a budget, points that wait do not keep the price of their period: they \
              share a later budget. A rate pays equal points equally.",
@@ -60,6 +61,7 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
         warnings.push(PayoutWarning::new(Code::PriceNotKept, text));
     }
 
+    // A payout that is not closed yet has returned rows only if they changed while it waited for approvers.
     let changed = payout.returned_share();
     if changed.members > 0 {
         let text = format!(
@@ -82,6 +84,7 @@ fn describe_price(price: Option<&Price>) -> String {
     }
 }
 
+/// For a payout that waits for approvers in the change request with this number.
 pub fn about_request(number: u64) -> PayoutWarning {
     let text = format!(
         "These are the rows of request {number}, which the approvers sign. Points and addresses that came later wait for \
@@ -96,10 +99,12 @@ pub fn about_missing_decimals() -> PayoutWarning {
     PayoutWarning::new(Code::NoDecimals, text)
 }
 
-/// The runs of letters and of digits in a name, without capitals and leading zeros.
+/// The runs of letters and of digits in a name, without capitals and leading zeros: `Week05` gives `week` and `5`.
 fn words(name: &str) -> Vec<String> {
     let runs = name.as_bytes().chunk_by(|a, b| {
-        a.is_ascii_digit() && b.is_ascii_digit() || a.is_ascii_alphabetic() && b.is_ascii_alphabetic()
+        let are_digits = a.is_ascii_digit() && b.is_ascii_digit();
+        let are_letters = a.is_ascii_alphabetic() && b.is_ascii_alphabetic();
+        are_digits || are_letters
     });
     let runs = runs.filter(|run| run.iter().all(u8::is_ascii_alphanumeric));
     runs.map(|run| String::from_utf8_lossy(run).trim_start_matches('0').to_ascii_lowercase()).collect()
