@@ -45,7 +45,7 @@ const QUIET_TIME: Duration = Duration::from_millis(150);
 /// Options of the benchmark.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// Number of connections of a flood of reads.
+    /// Number of connections of a flood of reads, while rounds are measured. Floods for memory take all requests.
     #[arg(long, default_value_t = 60, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
     /// Number of followers.

@@ -20,7 +20,7 @@ use kernel::records::order::{Batch, BatchContents};
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use rest::Answer;
 use rest::capacity::{Reservation, blocking};
-use rest::records::{InIncarnation, PageRequest, RecordReader};
+use rest::records::{InIncarnation, PAGE_BYTES, PageRequest, RecordReader};
 use rest::watch::{
     After, BATCHES_PER_PAGE, BEFORE_SEALS, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap,
 };
@@ -399,7 +399,7 @@ fn batches_with_records(state: &kernel::State) -> impl DoubleEndedIterator<Item 
     state.batches.values().filter(|batch| !batch.records.is_empty())
 }
 
-/// Copies as many batches as a page of `limit` records needs, oldest first.
+/// Copies as many batches as a page of `limit` records needs and has room for, oldest first.
 fn batches_of_page(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter, limit: usize) -> Vec<BatchSnapshot> {
     let in_reading_order: Box<dyn Iterator<Item = &Arc<Batch>>> = match seek {
         Seek::After(after) => {
@@ -412,14 +412,16 @@ fn batches_of_page(state: &kernel::State, seek: Seek<u64>, filter: &RecordFilter
     };
 
     let mut batches = Vec::new();
-    let mut count = 0;
+    let (mut count, mut body_bytes) = (0, 0);
     for batch in in_reading_order.filter(|batch| !state.is_withdrawn(batch)) {
         let wanted = (0..batch.count).filter(|at| is_wanted(batch, *at, seek, filter)).count();
         if wanted > 0 {
             batches.push(BatchSnapshot::of(state, batch));
+            // A super has the bodies only until the batch is sealed.
+            body_bytes += if state.contents.contains_key(&batch.number) { batch.bytes } else { 0 };
         }
         count += wanted;
-        if count >= limit {
+        if count >= limit || body_bytes > PAGE_BYTES as u64 {
             break;
         }
     }

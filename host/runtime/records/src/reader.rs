@@ -1,6 +1,8 @@
 //! Reads the stored records for the API.
 
 mod overtaken;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use wire::records::{RecordQuery, RecordWithProof, SearchPage};
 
 use self::overtaken::{Reach, wait_for_overtaken};
 use crate::RecordsPart;
-use crate::search::{SEARCH_BYTES, shorten};
+use crate::search::SEARCH_BYTES;
 use crate::source::LocalStore;
 use crate::sync::{AskError, RecordSync};
 
@@ -161,6 +163,23 @@ struct Listing {
 /// An index into [`Listing::incarnations`], and a sequence number.
 type Position = (usize, u64);
 
+/// Where a list looks for its records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sources {
+    Store,
+    /// The page is then as short as that of a validator, which would end the merged one anyway.
+    StoreAndValidators,
+}
+
+impl Sources {
+    const fn page_bytes(self) -> usize {
+        match self {
+            Self::Store => PAGE_BYTES,
+            Self::StoreAndValidators => SEARCH_BYTES,
+        }
+    }
+}
+
 impl Listing {
     fn new(sync: RecordSync, request: PageRequest) -> Result<Self, Problem> {
         let known = sync.incarnations();
@@ -174,6 +193,19 @@ impl Listing {
     }
 
     async fn page(&self, reach: Reach, reservation: &mut Reservation) -> Result<RecordsPage, Problem> {
+        reservation.acquire().await?;
+        if let Some(page) = self.page_from(Sources::Store, reach).await? {
+            return Ok(page);
+        }
+
+        // The search begins again, so that a request holds no records while it waits.
+        reservation.acquire_for_validators().await?;
+        let page = self.page_from(Sources::StoreAndValidators, reach).await?;
+        Ok(page.expect("there is no further source to ask for"))
+    }
+
+    /// `None` if the page needs the validators, and they are not among the sources.
+    async fn page_from(&self, sources: Sources, reach: Reach) -> Result<Option<RecordsPage>, Problem> {
         let last = self.incarnations.len().saturating_sub(1);
         let has_current = self.incarnations.last() == Some(&self.sync.stores().current().genesis());
         let end = (last, if has_current { reach.last.saturating_add(1) } else { u64::MAX });
@@ -184,8 +216,8 @@ impl Listing {
         };
 
         let is_backward = seek.direction() == Direction::Backward;
-        let (SearchPage { mut records, mut has_more, .. }, absence) =
-            self.search(end.min(*seek.key()), is_backward, self.request.limit, reservation).await?;
+        let found = self.search(sources, end.min(*seek.key()), is_backward, self.request.limit).await?;
+        let Some((SearchPage { mut records, mut has_more, .. }, absence)) = found else { return Ok(None) };
         if let Some(count) = records.iter().position(|found| self.position_of(found) >= end) {
             records.truncate(count);
             has_more = false;
@@ -194,7 +226,9 @@ impl Listing {
         let is_at_an_end = matches!(seek, Seek::After((0, 0))) || is_backward && *seek.key() >= end;
         let has_more_behind = match records.first() {
             Some(first) if !is_at_an_end => {
-                self.search(self.position_of(first), !is_backward, 0, reservation).await?.0.has_more
+                let found = self.search(sources, self.position_of(first), !is_backward, 0).await?;
+                let Some((behind, _)) = found else { return Ok(None) };
+                behind.has_more
             }
             Some(_) | None => false,
         };
@@ -210,7 +244,7 @@ impl Listing {
         let passed = records.last().map(|found| self.position_of(found)).or((!is_backward).then(|| *seek.key()));
         let (since_ms, last_stored) = self.stored_span().await?;
         let is_beyond = matches!(seek, Seek::After((index, after)) if index == last && after > last_stored);
-        Ok(RecordsPage {
+        Ok(Some(RecordsPage {
             next: records.last().filter(|_| has_newer).map(|found| self.cursor_of(found)),
             previous: records.first().filter(|_| has_older).map(|found| self.cursor_of(found)),
             since: since_ms.map(|time_ms| SinceView { round: None, time_ms }),
@@ -219,17 +253,17 @@ impl Listing {
             missing: MissingRecords::of(absence),
             waiting: reach.waiting.filter(|waiting| has_current && Some((last, *waiting)) < passed),
             records: records.iter().map(RecordView::of).collect(),
-        })
+        }))
     }
 
-    /// Searches one incarnation after the other, from a position on.
+    /// Searches one incarnation after the other, from a position on. `None` as for [`Self::page_from`].
     async fn search(
         &self,
+        sources: Sources,
         (start, sequence): Position,
         is_backward: bool,
         limit: usize,
-        reservation: &mut Reservation,
-    ) -> Result<(SearchPage, Absence), Problem> {
+    ) -> Result<Option<(SearchPage, Absence)>, Problem> {
         let mut order: Vec<_> = self.incarnations.iter().copied().enumerate().collect();
         order.retain(|(index, _)| if is_backward { *index <= start } else { *index >= start });
         if is_backward {
@@ -242,17 +276,15 @@ impl Listing {
         for (index, genesis) in order {
             let edge = if is_backward { u64::MAX } else { 0 };
             let from = if index == start { sequence } else { edge };
-            let limit = if bytes > PAGE_BYTES { 0 } else { limit - all.records.len() };
+            let limit = if bytes > sources.page_bytes() { 0 } else { limit - all.records.len() };
             let query = RecordQuery { genesis, filter: self.request.filter, from, is_backward, limit };
-            let mut own = self.search_store(query, reservation).await?;
+            let own = self.search_store(query, sources.page_bytes().saturating_sub(bytes)).await?;
 
             // Without a filter, the list shows what this node stores.
             let mut others = Vec::new();
             if !own.is_complete && query.filter != RecordFilter::default() {
-                // A slow validator must not hold up other lists. Its page is this short, and would end the merged one.
-                shorten(&mut own, SEARCH_BYTES);
-                if query.limit > 0 && bytes <= SEARCH_BYTES {
-                    reservation.release();
+                if sources == Sources::Store {
+                    return Ok(None);
                 }
                 others = self.sync.search_validators(&query).await;
             }
@@ -268,16 +300,12 @@ impl Listing {
         }
 
         self.sync.refresh_after(least_certain);
-        Ok((all, least_certain))
+        Ok(Some((all, least_certain)))
     }
 
-    async fn search_store(&self, query: RecordQuery, reservation: &mut Reservation) -> Result<SearchPage, Problem> {
-        // A search for no records only asks whether there are more.
-        if query.limit > 0 {
-            reservation.acquire().await?;
-        }
+    async fn search_store(&self, query: RecordQuery, max_bytes: usize) -> Result<SearchPage, Problem> {
         let sync = self.sync.clone();
-        blocking(move || sync.search_store(&query, PAGE_BYTES)).await?.map_err(store_failed)
+        blocking(move || sync.search_store(&query, max_bytes)).await?.map_err(store_failed)
     }
 
     /// When the oldest stored record of the list was ordered, and the last stored sequence number of its last incarnation.

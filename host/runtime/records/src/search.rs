@@ -17,8 +17,9 @@ use std::time::{Duration, Instant};
 
 use kernel::LogIndex;
 use kernel::records::absence::Absence;
+use kernel::records::record::Record;
 use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::Proofs;
+use kernel::records::sealed_batch::{Proofs, SealedRecord};
 use store::{Records, Seek, StoreError};
 use wire::records::{RecordQuery, SearchPage, record_with_shared_proofs};
 
@@ -29,6 +30,10 @@ const INDEX_WAIT: Duration = Duration::from_secs(2);
 
 /// Maximum size of a validator's page for another node, bytes. The slowest line needs 6 s for it with its last record.
 pub const SEARCH_BYTES: usize = 128 << 10;
+
+/// A page also ends after this many bytes of batches. A search with one match in each batch would take seconds otherwise,
+/// while other lists wait.
+const READ_BYTES: usize = 64 << 20;
 
 impl RecordSync {
     /// Searches this node's store. The page ends once its records and proofs have about `max_bytes`. It reads the disk.
@@ -80,19 +85,22 @@ fn read_page(
     }
 
     let mut page = SearchPage::default();
-    let mut bytes = 0;
+    let (mut bytes, mut read_bytes) = (0, 0);
     let mut proofs = None::<(LogIndex, Proofs)>;
     let seek = if query.is_backward { Seek::Before(query.from) } else { Seek::After(query.from) };
     store.search(&query.filter, seek, &mut |batch, position| {
         if sync.is_withdrawn(&batch.certificate.attestation) {
             return ControlFlow::Continue(());
         }
-        if page.records.len() >= query.limit || bytes > max_bytes {
+        if page.records.len() >= query.limit || bytes > max_bytes || read_bytes > READ_BYTES {
             page.has_more = true;
             return ControlFlow::Break(());
         }
 
         proofs.take_if(|(at, _)| *at != batch.log_index);
+        if proofs.is_none() {
+            read_bytes += batch.records.iter().filter_map(SealedRecord::whole).map(Record::size_hint).sum::<usize>();
+        }
         let (_, proofs) = proofs.get_or_insert_with(|| (batch.log_index, batch.proofs()));
         if let Some(found) = record_with_shared_proofs(batch, proofs, position) {
             bytes += found.bytes();
@@ -103,20 +111,6 @@ fn read_page(
 
     page.is_complete = is_indexed;
     Ok(page)
-}
-
-/// Ends a page as a search with this limit would have.
-pub(crate) fn shorten(page: &mut SearchPage, max_bytes: usize) {
-    let mut bytes = 0;
-    let last = page.records.iter().position(|found| {
-        bytes += found.bytes();
-        bytes > max_bytes
-    });
-
-    if let Some(last) = last {
-        page.has_more |= last + 1 < page.records.len();
-        page.records.truncate(last + 1);
-    }
 }
 
 /// The records that are older than all stored ones, if the query's period begins after those.

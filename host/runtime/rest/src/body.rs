@@ -7,10 +7,12 @@ use axum::body::{Body, Bytes, HttpBody as _};
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use net::listen::bodies::hold;
+use net::share::Share;
 
 use crate::App;
 use crate::capacity::SMALL_BYTES;
 use crate::compression::{self, CompressedOnce};
+use crate::requester::Requester;
 
 /// An empty body for a 304 or a response to HEAD. For a body of known size, a router would add `Content-Length: 0`,
 /// which is not the length of the full response.
@@ -27,7 +29,7 @@ pub(crate) async fn prepare_body(app: &App, response: Response, wants_gzip: bool
     let mut bytes = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
 
     let is_large = bytes.len() > SMALL_BYTES;
-    let share = is_large.then(|| app.capacity.take_unsent(bytes.len())).transpose()?;
+    let share = is_large.then(|| take_unsent(app, bytes.len())).transpose()?;
 
     if compression::is_text(&head.headers) {
         if !head.headers.get_all(header::VARY).iter().any(|name| name == header::ACCEPT_ENCODING.as_str()) {
@@ -45,4 +47,11 @@ pub(crate) async fn prepare_body(app: &App, response: Response, wants_gzip: bool
         bytes = hold(bytes, share);
     }
     Ok(Response::from_parts(head, bytes.into()))
+}
+
+fn take_unsent(app: &App, bytes: usize) -> Result<Share, Problem> {
+    Requester::current().take(&app.capacity.unsent, bytes).ok_or_else(|| {
+        Problem::new(Code::Busy, "clients have not yet read earlier responses")
+            .hint("read those responses or close their connections")
+    })
 }

@@ -23,8 +23,10 @@ const SMALL_NODE_UNSENT_BYTES: usize = 32 << 20;
 const UNSENT: &str = "bytes of unread responses";
 /// Maximum number of open event streams.
 const EVENT_STREAMS: usize = 256;
-/// Maximum number of record streams: each may buffer a batch with its proofs, about 2 MiB.
+/// Maximum number of record streams: each may buffer a batch with its proofs, by default about 2 MiB.
 const RECORD_STREAMS: usize = 64;
+/// Maximum number of lists that wait for validators: each holds a short page of every validator that has answered.
+const VALIDATOR_SEARCHES: usize = 16;
 /// Maximum number of backups in progress: each stores a copy of the state on disk. With two, a stalled download does
 /// not block the daily backup.
 const BACKUPS: usize = 2;
@@ -46,6 +48,7 @@ pub struct Capacity {
     short_reads: Shared,
     /// Pages of records that are being built: see [`Reservation`].
     record_pages: Shared,
+    validator_searches: Shared,
     /// Lists from the state.
     pub lists: ReadLimiter,
     pub history: ReadLimiter,
@@ -73,6 +76,7 @@ impl Capacity {
             backups: Shared::new("backups", BACKUPS),
             short_reads: Shared::new("short reads", cores.max(MIN_SHORT_READS)),
             record_pages: Shared::new("pages of records", 1),
+            validator_searches: Shared::new("searches at validators", VALIDATOR_SEARCHES),
             lists: ReadLimiter(Shared::new("reads of lists", cores - 1)),
             history: ReadLimiter(Shared::new("reads of history", cores / 2)),
             explanations: ReadLimiter(Shared::new("explanations", 1)),
@@ -85,14 +89,6 @@ impl Capacity {
     /// The capacity of a node that is no super.
     pub fn of_small_node(connections: usize) -> Self {
         Self { unsent: Shared::new(UNSENT, SMALL_NODE_UNSENT_BYTES), ..Self::new(connections) }
-    }
-
-    /// Takes the memory for a large response of the current request.
-    pub(crate) fn take_unsent(&self, bytes: usize) -> Result<Share, Problem> {
-        Requester::current().take(&self.unsent, bytes).ok_or_else(|| {
-            Problem::new(Code::Busy, "clients have not yet read earlier responses")
-                .hint("read those responses or close their connections")
-        })
     }
 }
 
@@ -109,32 +105,33 @@ impl Default for Capacity {
 pub struct Reservation {
     capacity: Arc<Capacity>,
     max_wait: Duration,
-    bytes: usize,
-    /// The turn, and the share of the unread responses.
-    held: Option<(Share, Share)>,
+    turn: Option<Share>,
 }
 
 impl Reservation {
-    /// A reservation for an answer of at most about this size. It holds nothing yet.
-    pub const fn new(capacity: Arc<Capacity>, max_wait: Duration, bytes: usize) -> Self {
-        Self { capacity, max_wait, bytes, held: None }
+    /// A reservation that holds nothing yet.
+    pub const fn new(capacity: Arc<Capacity>, max_wait: Duration) -> Self {
+        Self { capacity, max_wait, turn: None }
     }
 
-    /// Waits for the turn, unless this request has it.
+    /// Waits for the turn to build a whole page from this node's records.
     ///
     /// # Errors
-    /// `busy` if that takes too long, or if the answer could not be sent.
+    /// `busy` if that takes too long.
     pub async fn acquire(&mut self) -> Result<(), Problem> {
-        if self.held.is_none() {
-            let turn = wait_for_turn(&self.capacity.record_pages, self.max_wait).await?;
-            self.held = Some((turn, self.capacity.take_unsent(self.bytes)?));
-        }
+        self.turn = Some(wait_for_turn(&self.capacity.record_pages, self.max_wait).await?);
         Ok(())
     }
 
-    /// Lets other requests go first. The caller must hold no more memory than any request may.
-    pub fn release(&mut self) {
-        self.held = None;
+    /// Gives up that turn, and waits for one to build a short page with the help of validators. So a slow validator
+    /// does not hold up the lists that this node can answer alone.
+    ///
+    /// # Errors
+    /// `busy` if that takes too long.
+    pub async fn acquire_for_validators(&mut self) -> Result<(), Problem> {
+        self.turn = None;
+        self.turn = Some(wait_for_turn(&self.capacity.validator_searches, self.max_wait).await?);
+        Ok(())
     }
 }
 

@@ -13,7 +13,6 @@ use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse as _, Response};
-use kernel::base::limits::RECORD_BODY;
 use kernel::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix, NodeId};
 use serde::Deserialize;
@@ -203,8 +202,7 @@ pub async fn list(
         seek: paging::seek(after.as_deref(), before.as_deref())?,
     };
 
-    let bytes = PAGE_BYTES.min(request.limit * RECORD_BODY);
-    let mut reservation = Reservation::new(Arc::clone(&app.capacity), app.capacity_timeout(), bytes);
+    let mut reservation = Reservation::new(Arc::clone(&app.capacity), app.capacity_timeout());
     let page = app.context.part.records()?.page(request, &mut reservation).await?;
     // Encoding megabytes would delay the node's other tasks, such as its answer to a ping.
     blocking(move || Json(page).into_response()).await

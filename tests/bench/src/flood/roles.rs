@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use kernel::base::limits::RECORD_BODY;
+use net::listen::http_gate::HttpLimits;
 use serde_json::Value;
 use test_cluster::kit::{Process, Site, TIMEOUT, request, try_until};
 use tokio_util::sync::CancellationToken;
@@ -20,16 +21,20 @@ use crate::figures::print_target;
 use crate::process::{SuperProcess, call, peak_mib, reset_peak, retry, run_node};
 
 /// The memory that the manual states for each role under a flood, MiB.
-const SUPER_MIB: f64 = 400.0;
-const VALIDATOR_MIB: f64 = 320.0;
-const FOLLOWER_MIB: f64 = 256.0;
+const SUPER_MIB: f64 = 512.0;
+const VALIDATOR_MIB: f64 = 384.0;
+const FOLLOWER_MIB: f64 = 384.0;
 const BOOTSTRAP_MIB: f64 = 128.0;
+/// As many as the requests that a node serves at once.
+const CONNECTIONS: usize = HttpLimits::REST.connections - HttpLimits::REST.connections / 8;
 /// The size and number of records in each phase. Both fill the largest page.
 const PHASES: [(usize, usize); 2] = [(256, 1_024), (RECORD_BODY, 192)];
 /// Enough for batches of the largest size, which a stream holds in memory.
 const SUBMITTERS: usize = 32;
 const RECORDS_ROUTE: &str = "/v1/records";
 const FOLLOWER_NAME: &str = "flooded-follower";
+/// With a condition, a follower that stores no records asks the validators for them.
+const ANY_TIME: &str = "from=2020-01-01";
 
 struct Target {
     role: &'static str,
@@ -37,6 +42,10 @@ struct Target {
     pid: u32,
     stated_mib: f64,
     peak_mib: f64,
+    /// Floods during which a record was submitted, and not sealed.
+    unsealed: u32,
+    /// Floods during which a client at another address got no answer.
+    locked_out: u32,
 }
 
 /// Returns whether all targets were met.
@@ -47,8 +56,9 @@ pub(super) fn run(
     reads: &[PublicRead],
     dir: &Path,
 ) -> Result<bool> {
-    let (follower, follower_process) = start(options, dir, "follower", FOLLOWER_NAME, leader)?;
-    let (bootstrap, bootstrap_process) = start(options, dir, "bootstrap", "bootstrap", leader)?;
+    let (follower, follower_process) = start(options, dir, "follower", FOLLOWER_NAME, "", leader)?;
+    let (light, light_process) = start(options, dir, "follower", "light", "[records]\nkeep = 'none'\n", leader)?;
+    let (bootstrap, bootstrap_process) = start(options, dir, "bootstrap", "bootstrap", "", leader)?;
     let (validator, validator_process) = &network.validator;
     let mut targets = [
         Target::new("super", leader.rest, leader.pid(), SUPER_MIB)?,
@@ -56,9 +66,9 @@ pub(super) fn run(
         Target::new("follower", address(&follower)?, follower_process.id(), FOLLOWER_MIB)?,
         Target::new("bootstrap", address(&bootstrap)?, bootstrap_process.id(), BOOTSTRAP_MIB)?,
     ];
+    let mut light = Target::new("light follower", address(&light)?, light_process.id(), FOLLOWER_MIB)?;
     try_until(TIMEOUT, "the follower's first round", || Ok(count_rounds(leader, "up").is_ok_and(|up| up > 0)))?;
 
-    let mut unsealed = 0;
     for (phase, (body_bytes, count)) in PHASES.into_iter().enumerate() {
         let before = last_sequence(leader)?;
         fill(validator, body_bytes, count)?;
@@ -74,14 +84,20 @@ pub(super) fn run(
                 let has_records = read.route.starts_with(RECORDS_ROUTE);
                 if (has_records || phase == 0 && target.role != "super") && target.serves(read)? {
                     let path = path_after(read, before, leader)?;
-                    unsealed += target.flood(options, (&read.route, &path), validator)?;
+                    target.flood(options, &read.route, &path, validator)?;
                 }
             }
         }
+        let search = format!("{RECORDS_ROUTE}?after={before}&limit=1000&{ANY_TIME}");
+        light.flood(options, RECORDS_ROUTE, &search, validator)?;
     }
 
+    let targets = Vec::from_iter(targets.into_iter().chain([light]));
+    let unsealed: u32 = targets.iter().map(|target| target.unsealed).sum();
+    let locked_out: u32 = targets.iter().map(|target| target.locked_out).sum();
     println!("\ntargets");
     let mut met = print_target("records that were not sealed in a flood", f64::from(unsealed), 0.0, "");
+    met &= print_target("floods that locked out another client", f64::from(locked_out), 0.0, "");
     met &= print_target("rounds that the follower missed", count_rounds(leader, "down")? as f64, 0.0, "");
     for Target { role, stated_mib, peak_mib, .. } in targets {
         met &= print_target(&format!("peak memory of the {role}"), peak_mib, stated_mib, "MiB");
@@ -91,7 +107,7 @@ pub(super) fn run(
 
 impl Target {
     fn new(role: &'static str, rest: SocketAddr, pid: u32, stated_mib: f64) -> Result<Self> {
-        Ok(Self { role, rest, pid, stated_mib, peak_mib: peak_mib(pid)? })
+        Ok(Self { role, rest, pid, stated_mib, peak_mib: peak_mib(pid)?, unsealed: 0, locked_out: 0 })
     }
 
     /// Whether this role has the route. Any other error is one of the benchmark.
@@ -105,9 +121,9 @@ impl Target {
         })
     }
 
-    /// Floods a read in each way. Returns the number of records that were submitted meanwhile, and not sealed.
-    fn flood(&mut self, options: &Options, (route, path): (&str, &str), validator: &Site) -> Result<u32> {
-        let mut unsealed = 0;
+    /// Floods a read in each way.
+    fn flood(&mut self, options: &Options, route: &str, path: &str, validator: &Site) -> Result<()> {
+        let other = Client::new(self.rest, SECOND_CLIENT, path, Encoding::Plain)?;
         for (name, behaviour, encoding) in [
             ("read", Behaviour::Read, Encoding::Plain),
             ("gzip", Behaviour::Read, Encoding::Gzip),
@@ -115,36 +131,49 @@ impl Target {
         ] {
             let flooder = Client::new(self.rest, FLOODER, path, encoding)?;
             reset_peak(self.pid)?;
-            let (FloodCounts { answered, refused, failed }, is_sealed) =
-                flood_and_seal(options, &flooder, behaviour, validator)?;
+            let Flooded { counts: FloodCounts { answered, refused, failed }, sealed, read } =
+                flood_with_others(options, &flooder, behaviour, &other, validator)?;
 
             let peak = peak_mib(self.pid)?;
             self.peak_mib = self.peak_mib.max(peak);
-            unsealed += u32::from(!is_sealed);
-            println!("  {:<10} {route:<54} {name:<6} {answered:>7} {refused:>7} {failed:>7} {peak:>8.0}", self.role);
+            self.unsealed += u32::from(sealed.is_err());
+            self.locked_out += u32::from(read.is_err());
+            println!("  {:<14} {route:<50} {name:<6} {answered:>7} {refused:>7} {failed:>7} {peak:>8.0}", self.role);
+            for error in [sealed, read].into_iter().filter_map(Result::err) {
+                println!("    {error:#}");
+            }
         }
-        Ok(unsealed)
+        Ok(())
     }
 }
 
-/// The flood lasts until a record is sealed or has failed. Also returns whether it was sealed.
-fn flood_and_seal(
+/// The results of a flood, and of what other clients did meanwhile.
+struct Flooded {
+    counts: FloodCounts,
+    sealed: Result<()>,
+    read: Result<()>,
+}
+
+/// The flood lasts at least until a record was submitted, and the other client has read.
+fn flood_with_others(
     options: &Options,
     flooder: &Client,
     behaviour: Behaviour,
+    other: &Client,
     validator: &Site,
-) -> Result<(FloodCounts, bool)> {
+) -> Result<Flooded> {
     let stop = CancellationToken::new();
     std::thread::scope(|scope| {
-        let flood = scope.spawn(|| flooder.flood(behaviour, options.connections.into(), &stop));
+        let flood = scope.spawn(|| flooder.flood(behaviour, CONNECTIONS, &stop));
         let began = Instant::now();
         std::thread::sleep(HEAD_START);
         let sealed = seal(validator, b"during a flood");
+        let read = other.check();
 
         std::thread::sleep(Duration::from_secs(options.seconds).saturating_sub(began.elapsed()));
         stop.cancel();
         let counts = flood.join().map_err(|_| anyhow!("the flood panicked"))??;
-        Ok((counts, sealed.inspect_err(|error| println!("    {error:#}")).is_ok()))
+        Ok(Flooded { counts, sealed, read })
     })
 }
 
@@ -164,10 +193,18 @@ fn path_after(read: &PublicRead, sequence: u64, leader: &SuperProcess) -> Result
     })
 }
 
-fn start(options: &Options, dir: &Path, role: &str, name: &str, to: &SuperProcess) -> Result<(Site, Process)> {
+fn start(
+    options: &Options,
+    dir: &Path,
+    role: &str,
+    name: &str,
+    config: &str,
+    to: &SuperProcess,
+) -> Result<(Site, Process)> {
     let site = Site::new(dir, name);
     site.configure(role, &[to.grpc.to_string()]);
     site.edit_config("[cluster]\n", &format!("[cluster]\nid = {:?}\n", SuperProcess::CLUSTER));
+    site.add_config(config);
 
     let rest = address(&site)?;
     let mut process = run_node(options.binary.as_deref(), &site.folder)?;

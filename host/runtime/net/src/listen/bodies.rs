@@ -73,15 +73,17 @@ pub(super) struct RequestBody {
     body: Body,
     /// False after the end, and while the client waits for `100 Continue`.
     is_arriving: bool,
+    /// Only over HTTP/2, where the call stays open while the rest is discarded.
+    place: Option<CallPlace>,
 }
 
 impl RequestBody {
-    pub(super) fn wrap(request: Request<Incoming>) -> Request<Body> {
+    pub(super) fn wrap(request: Request<Incoming>, place: Option<CallPlace>) -> Request<Body> {
         if request.body().is_end_stream() {
             return request.map(Body::new);
         }
         let is_arriving = !request.headers().contains_key(EXPECT);
-        request.map(|body| Body::new(Self { body: Body::new(body), is_arriving }))
+        request.map(|body| Body::new(Self { body: Body::new(body), is_arriving, place }))
     }
 }
 
@@ -110,7 +112,11 @@ impl Drop for RequestBody {
             && let Ok(runtime) = Handle::try_current()
         {
             let mut rest = std::mem::take(&mut self.body);
-            let discarding = async move { while let Ok(Some(Ok(_))) = timeout(DISCARD_SILENCE, rest.frame()).await {} };
+            let place = self.place.take();
+            let discarding = async move {
+                while let Ok(Some(Ok(_))) = timeout(DISCARD_SILENCE, rest.frame()).await {}
+                drop(place);
+            };
             runtime.spawn(timeout(DISCARD_TIME, discarding));
         }
     }

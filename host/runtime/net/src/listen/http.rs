@@ -266,13 +266,16 @@ where
     // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
     let ping_timeout = if peer.is_proxy() { UNREAD_TIMEOUT } else { LONGEST_STALL };
     let calls = OpenCalls::default();
+    // A proxy's connection never gives way, because it carries the calls of many clients.
+    let must_close = if peer.is_proxy() { CancellationToken::new() } else { peer.must_close.clone() };
     let service = service_fn(move |request: Request<Incoming>| {
-        let Some(place) = calls.admit(&peer.gate, peer.address.ip(), &peer.must_close) else {
+        let Some(place) = calls.admit(&peer.gate, peer.address.ip(), &must_close) else {
             // This reason tells the client that it may repeat the call.
             return ready(Err(h2::Error::from(h2::Reason::REFUSED_STREAM))).boxed();
         };
         let router = if is_grpc(&request) { routes.grpc.clone() } else { routes.rest.clone() };
-        serve_request(Some(peer.clone()), router, RequestBody::wrap(request), activity, Some(place)).map(Ok).boxed()
+        let request = RequestBody::wrap(request, Some(place.clone()));
+        serve_request(Some(peer.clone()), router, request, activity, Some(place)).map(Ok).boxed()
     });
 
     let connection = http2_bounded(CALLS).keep_alive_timeout(ping_timeout).serve_connection(TokioIo::new(io), service);
@@ -321,7 +324,7 @@ where
     let io = HalfClosable::new(io, current.clone());
 
     let service = service_fn(move |request: Request<Incoming>| {
-        let request = current.track_request(RequestBody::wrap(request));
+        let request = current.track_request(RequestBody::wrap(request, None));
         let responding = serve_request(peer.clone(), router.clone(), request, activity, None);
         let current = current.clone();
         let keep_alive = keep_alive.clone();

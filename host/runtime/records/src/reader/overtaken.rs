@@ -78,9 +78,8 @@ fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64
 mod tests {
     use std::sync::Arc;
 
-    use api::problem::Code;
     use kernel::records::filter::RecordFilter;
-    use rest::capacity::{Capacity, Reservation, UNSENT_BYTES};
+    use rest::capacity::Reservation;
     use rest::records::{InIncarnation, PageRequest};
     use store::{Disk, Seek};
     use tokio::time::sleep;
@@ -103,7 +102,7 @@ mod tests {
         let seek = Some(Seek::After(InIncarnation::current(0)));
         let request = PageRequest { incarnation: None, filter: RecordFilter::default(), seek, limit };
         let reach = wait_for_overtaken(sync, stored.subscribe(), 1).await.unwrap();
-        let mut reservation = Reservation::new(Arc::default(), MAX_WAIT, 1);
+        let mut reservation = Reservation::new(Arc::default(), MAX_WAIT);
         let page = Listing::new(sync.clone(), request).unwrap().page(reach, &mut reservation).await.unwrap();
         (page.records.iter().map(|record| record.sequence).collect(), page.waiting)
     }
@@ -118,25 +117,6 @@ mod tests {
             stored.send_replace(LogIndex(50));
         };
         assert_eq!(tokio::join!(list(&sync, &stored, 9), sealing).0, (vec![1, 2, 3, 4], None));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_list_reads_only_with_a_turn_and_with_memory_for_its_answer() {
-        let capacity = Arc::new(Capacity::default());
-        let request = PageRequest { incarnation: None, filter: RecordFilter::default(), seek: None, limit: 9 };
-        let listing = Listing::new(follower(), request).unwrap();
-        let reach = Reach { last: 4, waiting: None };
-        let [mut first, mut second] = [(); 2].map(|()| Reservation::new(Arc::clone(&capacity), MAX_WAIT, 1));
-
-        // The first request keeps its turn until its answer exists.
-        listing.page(reach, &mut first).await.unwrap();
-        assert_eq!(listing.page(reach, &mut second).await.unwrap_err().code, Code::Busy);
-        drop(first);
-
-        let unread = rest::requester::Requester::current().take(&capacity.unsent, UNSENT_BYTES);
-        assert_eq!(listing.page(reach, &mut second).await.unwrap_err().code, Code::Busy);
-        drop(unread);
-        assert_eq!(listing.page(reach, &mut second).await.unwrap().records.len(), 3);
     }
 
     #[tokio::test(start_paused = true)]
