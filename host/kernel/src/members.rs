@@ -338,6 +338,7 @@ pub struct PendingBan {
     pub reason: u16,
 }
 
+/// A node that the supers watch, pay and ban: a follower or a listed node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Changes only with some events, such as a join, a claim or a new standing.

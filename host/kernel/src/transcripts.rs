@@ -33,7 +33,7 @@ fn transcripts_print_the_expected_output() {
         count += 1;
     }
 
-    assert!(count >= 25, "{count} scripts");
+    assert!(count >= 25, "{count} transcripts");
     for level in (0..=FeatureLevel::NEWEST.0).map(FeatureLevel) {
         assert!(
             levels.contains(&level),
@@ -42,7 +42,7 @@ fn transcripts_print_the_expected_output() {
     }
 }
 
-/// Runs a script, and returns it with the output of its commands. Adds the feature levels at which they ran to `levels`.
+/// Runs a transcript, and returns it with the output of its commands. Adds their feature levels to `levels`.
 fn replay(text: &str, path: &Path, levels: &mut BTreeSet<FeatureLevel>) -> String {
     assert!(text.starts_with("# "), "{}: the first line must explain the purpose", path.display());
 

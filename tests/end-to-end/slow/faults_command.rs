@@ -39,7 +39,7 @@ fn kills_pauses_partitions_and_membership_changes_keep_all_invariants() {
     }
 }
 
-/// The node's tests also kill supers during policy changes and records.
+/// The tests in `tests/nodes` also kill supers during policy changes and records.
 /// The integration tests have restores, lost disks and new addresses.
 mod long {
     use super::*;

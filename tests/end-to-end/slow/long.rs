@@ -1,6 +1,6 @@
 //! Long variants of other tests. Each comment names the shorter check.
 
-// The node's tests kill a super once during a burst of claims.
+// The tests in `tests/nodes` kill a super once during a burst of claims.
 mod claims;
 // The integration tests have invitations, owner keys and approvals, and `console::access` tests the roles.
 mod consortium;
@@ -16,5 +16,5 @@ mod slots;
 mod slow_line;
 // The integration tests and `console::access` revoke tokens and replace keys.
 mod stolen_secrets;
-// The node's tests and `faults_command` pause and kill supers.
+// The tests in `tests/nodes` and `faults_command` pause and kill supers.
 mod super_faults;

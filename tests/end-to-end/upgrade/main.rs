@@ -1,5 +1,5 @@
 //! A rolling upgrade from the release whose program `PINGWARD_OLD` names. `.ci/upgrade` builds the first release and
-//! runs this test. `it/formats.rs` tests upgrades without an old program, with the data that earlier releases stored.
+//! runs this test. `quick/formats.rs` tests upgrades without an old program, with the data of earlier releases.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,

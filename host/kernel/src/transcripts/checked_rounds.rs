@@ -1,4 +1,4 @@
-//! The commands of scripts that settle rounds through the real merge, with its blame and its guard.
+//! The commands of transcripts that settle rounds through the real merge, with its blame and its guard.
 
 use super::print;
 use super::run::Words;

@@ -1,4 +1,4 @@
-//! Formats outcomes and state as text for scripts.
+//! Formats outcomes and state as text for transcripts.
 
 use super::world::{World, name};
 use crate::checks::pool::PoolEntry;

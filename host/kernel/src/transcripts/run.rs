@@ -1,7 +1,7 @@
-//! The commands of scripts.
+//! The commands of transcripts.
 //!
-//! Every script begins with `cluster [POLICY..] [setting=value..] [level=N]`, which creates a cluster. It has the newest
-//! feature level unless it names another. POLICY is the name of a native policy, see [`NativePolicy`].
+//! Every transcript begins with `cluster [POLICY..] [setting=value..] [level=N]`, which creates a cluster. It has the
+//! newest feature level unless it names another. POLICY is the name of a native policy, see [`NativePolicy`].
 //! `A` and `B` are names of members; `N01..N20` stands for twenty of them.
 //!
 //! - Members: `members A B` adds members to the queue and settles the round in which they join,
@@ -45,7 +45,7 @@ use crate::{
     RaiseLevel, ReportOutdated, RoundId, Seat, SettingChange, Settings, StartTerm, Term, Transfer, Unready,
 };
 
-/// A script in progress.
+/// A transcript in progress.
 #[derive(Default)]
 pub(crate) struct ScriptRunner {
     world: World,

@@ -1,5 +1,5 @@
-//! A simulated cluster for scripts and property tests. It has a state, a second replica that applies the same log, and
-//! the rows that a store would contain. Invariants are checked after every command.
+//! A simulated cluster for transcripts and property tests. It has a state, a second replica that applies the same log,
+//! and the rows that a store would contain. Invariants are checked after every command.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,16 +18,16 @@ use crate::route_table::RouteMethod;
 
 const DRY_RUN: &str = "dry_run";
 
-/// Refuses a query with a parameter that the operation does not declare.
-pub(crate) fn reject_undeclared(operation: &RouteMethod, uri: &Uri) -> Result<(), Problem> {
-    let Some(declared) = operation.parameters.as_ref().filter(|_| uri.query().is_some()) else { return Ok(()) };
+/// Refuses a query with a parameter that the route does not declare.
+pub(crate) fn reject_undeclared(route_method: &RouteMethod, uri: &Uri) -> Result<(), Problem> {
+    let Some(declared) = route_method.parameters.as_ref().filter(|_| uri.query().is_some()) else { return Ok(()) };
     // Browsers, probes and image proxies add parameters of their own.
-    if !operation.path.starts_with("/v1/") || operation.path.ends_with(".svg") {
+    if !route_method.path.starts_with("/v1/") || route_method.path.ends_with(".svg") {
         return Ok(());
     }
 
     // Commands send `--read` with every read, also to the routes that have only local data.
-    let takes_level = operation.method == Method::GET && declared.is_empty();
+    let takes_level = route_method.method == Method::GET && declared.is_empty();
     let is_known = |name: &String| declared.contains(name) || takes_level && name == "read";
     let Query(given) = Query::<Vec<(String, String)>>::try_from_uri(uri)
         .map_err(|error| Problem::new(Code::BadQuery, error.body_text()))?;
@@ -44,7 +44,7 @@ pub(crate) fn reject_undeclared(operation: &RouteMethod, uri: &Uri) -> Result<()
     let problem = Problem::new(Code::BadQuery, format!("unknown field `{}`, {expected}", shortened(name, 64)));
     Err(match nearest(&shortened(name, 64), declared.iter().map(String::as_str)) {
         Some(near) => problem.hint(format!("did you mean `{near}`?")),
-        None if operation.method == Method::GET => problem,
+        None if route_method.method == Method::GET => problem,
         None => problem.hint("put the fields of a change into its body; GET /openapi.json describes it"),
     })
 }

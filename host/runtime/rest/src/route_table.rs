@@ -102,16 +102,16 @@ pub struct RouteTable<S>(Vec<RouteMethod<Handler<S>>>);
 
 impl<S: Clone + Send + Sync + 'static> RouteTable<S> {
     pub fn new(routes: &[Route<S>]) -> Self {
-        let mut operations = Vec::new();
+        let mut route_methods = Vec::new();
         for &Route { right, handler, declaration } in routes {
             for (path, mut item) in declaration().paths.paths {
                 for (method, operation) in declared_operations(&mut item) {
                     let parameters = Some(query_parameters(operation));
-                    operations.push(RouteMethod { path: path.clone(), method, right, parameters, handler });
+                    route_methods.push(RouteMethod { path: path.clone(), method, right, parameters, handler });
                 }
             }
         }
-        Self(operations)
+        Self(route_methods)
     }
 
     pub fn with_state(&self, state: S) -> Routes {
@@ -166,6 +166,6 @@ impl Routes {
     }
 
     pub(crate) fn has(&self, method: &Method, path: &str) -> bool {
-        self.0.iter().any(|operation| operation.method == method && operation.path == path)
+        self.0.iter().any(|declared| declared.method == method && declared.path == path)
     }
 }

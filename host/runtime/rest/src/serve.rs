@@ -43,30 +43,30 @@ struct Endpoint {
     /// The pattern of the path, such as `/v1/nodes/{node}`.
     route: String,
     /// One for each method; empty for unknown paths.
-    operations: Vec<RouteMethod>,
+    route_methods: Vec<RouteMethod>,
 }
 
 /// A router that only finds the path of a request. [`serve`] does the rest.
 pub fn router(routes: Routes, app: &App) -> Router {
     let mut by_route = BTreeMap::<_, Vec<RouteMethod>>::new();
-    for operation in routes.0 {
-        let operations = by_route.entry(operation.path.clone()).or_default();
+    for route_method in routes.0 {
+        let route_methods = by_route.entry(route_method.path.clone()).or_default();
         // The second one would be ignored, and so would its right.
-        let is_new = operations.iter().all(|other| other.method != operation.method);
-        assert!(is_new, "{} {} is declared twice", operation.method, operation.path);
-        operations.push(operation);
+        let is_new = route_methods.iter().all(|other| other.method != route_method.method);
+        assert!(is_new, "{} {} is declared twice", route_method.method, route_method.path);
+        route_methods.push(route_method);
     }
 
     let refusals = Arc::default();
-    let handler = |route: &str, operations| {
+    let handler = |route: &str, route_methods| {
         let refusals = Arc::clone(&refusals);
-        let endpoint = Arc::new(Endpoint { app: app.clone(), refusals, route: route.to_owned(), operations });
+        let endpoint = Arc::new(Endpoint { app: app.clone(), refusals, route: route.to_owned(), route_methods });
         move |request: Request| serve(endpoint, request)
     };
 
     let mut router = Router::new().fallback(handler(NO_ROUTE, Vec::new()));
-    for (route, operations) in by_route {
-        let service = any(handler(&route, operations));
+    for (route, route_methods) in by_route {
+        let service = any(handler(&route, route_methods));
         if let Some(short_name) = short_names::of(&route) {
             router = router.route(short_name, service.clone());
         }
@@ -129,12 +129,12 @@ impl Endpoint {
     /// Checks the right and the parameters of a request, and calls its handler.
     async fn answer(&self, request: Request) -> Result<Response, Problem> {
         let app = &self.app;
-        let operation = self.operation_of(&request)?;
+        let route_method = self.route_method_of(&request)?;
         reject_unused_if_match(&self.route, &request)?;
 
         let (mut parts, body) = request.into_parts();
-        let operator = guard::authorize(app, operation.right, &mut parts).await?;
-        reject_undeclared(operation, &parts.uri)?;
+        let operator = guard::authorize(app, route_method.right, &mut parts).await?;
+        reject_undeclared(route_method, &parts.uri)?;
         let request = Request::from_parts(parts, body);
 
         let is_read = request.method().is_safe();
@@ -142,7 +142,7 @@ impl Endpoint {
         let wants_end_mark = end_mark::is_requested(&request);
         let wants_gzip = is_read && !wants_end_mark && compression::accepts_gzip(request.headers());
 
-        let mut response = (operation.handler)(request).await;
+        let mut response = (route_method.handler)(request).await;
         if let Some(operator) = operator {
             response = guard::check_again(app, operator, is_read, response).await?;
         }
@@ -157,14 +157,14 @@ impl Endpoint {
         Ok(if wants_end_mark { end_mark::append(response) } else { response })
     }
 
-    fn operation_of(&self, request: &Request) -> Result<&RouteMethod, Problem> {
+    fn route_method_of(&self, request: &Request) -> Result<&RouteMethod, Problem> {
         let method = if request.method() == Method::HEAD { &Method::GET } else { request.method() };
-        if let Some(operation) = self.operations.iter().find(|operation| operation.method == method) {
-            return Ok(operation);
+        if let Some(route_method) = self.route_methods.iter().find(|route_method| route_method.method == method) {
+            return Ok(route_method);
         }
 
         let path = request.uri().path();
-        if self.operations.is_empty() {
+        if self.route_methods.is_empty() {
             return Err(unknown_route(path));
         }
         let problem = Problem::new(Code::WrongMethod, format!("{path} does not support {}", request.method()));
@@ -200,9 +200,9 @@ impl Endpoint {
     }
 
     fn allowed_methods(&self) -> HeaderValue {
-        let names = self.operations.iter().map(|operation| match operation.method {
+        let names = self.route_methods.iter().map(|route_method| match route_method.method {
             Method::GET => "GET,HEAD",
-            _ => operation.method.as_str(),
+            _ => route_method.method.as_str(),
         });
         HeaderValue::try_from(names.collect::<Vec<_>>().join(",")).expect("a header may name methods")
     }

@@ -1,4 +1,4 @@
-//! The node's tests have dishonest supers too, and `it/backup.rs` has restores.
+//! The tests in `tests/nodes` have dishonest supers too, and `quick/backup.rs` has restores.
 
 pub mod dishonest;
 pub mod restore;

@@ -91,7 +91,7 @@ fn cure_text(cure: &str, mut names: Vec<String>) -> String {
     let more = if unnamed > 0 { format!(" and {unnamed} more") } else { String::new() };
 
     names.truncate(NAMED_NODES);
-    format!("cure for {}{more}: {}", names.join(", "), field(&cure.to_owned()))
+    format!("cure for {}{more}: {}", names.join(", "), kernel::base::plain::line(cure))
 }
 
 fn bans_text(answer: &view::Bans) -> String {

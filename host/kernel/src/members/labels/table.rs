@@ -129,8 +129,9 @@ impl LabelPlan {
         LabelTable { keys, rows }
     }
 
-    /// Whether a skipped row stops all others. `has_others`: members without a row have a label with one of the keys.
-    fn must_be_refused(&self, has_others: bool, removes_others: bool) -> bool {
+    /// Whether a skipped row stops all others. `removals` are the labels of members without a row.
+    fn must_be_refused(&self, removals: &[LabelChange], removes_others: bool) -> bool {
+        let has_others = !removals.is_empty();
         let has_numbers = !self.number_keys.is_empty();
         self.skipped.iter().any(|(_, skip)| {
             if *skip == LabelSkip::UnknownNode {
@@ -190,7 +191,7 @@ impl State {
         }
 
         let removals = self.removals_of_others(&plan.keys, &rows_of)?;
-        if plan.must_be_refused(!removals.is_empty(), removes_others) {
+        if plan.must_be_refused(&removals, removes_others) {
             return Ok(LabelPlan { is_refused: true, changes: Vec::new(), ..plan });
         }
 

@@ -477,8 +477,8 @@ fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
     let missing = later.paid_keys().filter(|paid| now.find_paid_key(paid.key).is_none());
     let mut steps: Vec<Recovery> = missing.copied().map(Recovery::CompensationKey).collect();
 
-    let mut lines: Vec<PaidLine> = later.paid_lines().to_vec();
-    lines.retain(|line| now.paid_lines().binary_search(line).is_err());
+    let missing = later.paid_lines().iter().filter(|line| now.paid_lines().binary_search(line).is_err());
+    let lines: Vec<PaidLine> = missing.copied().collect();
     steps.extend(lines.chunks(COMPENSATIONS).map(|lines| Recovery::PaidLines(lines.into())));
 
     if now.has(Feature::PaidLines) && later.unknown_lines_through() > now.unknown_lines_through() {
