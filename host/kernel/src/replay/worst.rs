@@ -32,7 +32,7 @@ pub struct WorstStanding {
 
 impl WorstStanding {
     /// Compares a member's standings on both sides after a round. If they differ, the worse one replaces a milder
-    /// `worst`.
+    /// `worst`, or an equal one of the baseline.
     pub(super) fn update(
         worst: &mut Option<Self>,
         round: RoundId,

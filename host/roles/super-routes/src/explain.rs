@@ -321,7 +321,7 @@ struct ServiceChecks {
     explained_checks: Option<MemberChecks>,
     /// The spot check if the member has one, or else the checks of the last settled round.
     latest_checks: Option<MemberChecks>,
-    /// The member's part of the last settled round.
+    /// The member's part of the last settled round; `None` if it is missing or would add nothing.
     latest_grounds: Option<Grounds>,
     /// Why the service failed, preferably by the latest checks.
     failure: Option<String>,

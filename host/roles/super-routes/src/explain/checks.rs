@@ -11,7 +11,7 @@ use super::sentences::policy_sentence;
 use super::spans::Sentence;
 use super::{Background, listed};
 
-/// Whether a failed check made the member down; `false` in a round without checks.
+/// Whether a failed check would have made the member down; `false` in a round without checks.
 pub(super) fn is_enforced(checks: Option<&MemberChecks>, is_listed: bool) -> bool {
     checks.is_some_and(|checks| checks.is_enforced(is_listed))
 }

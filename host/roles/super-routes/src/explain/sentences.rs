@@ -476,7 +476,7 @@ const fn effect_on_points(exception: Exception, departure: Departure) -> Option<
     })
 }
 
-/// Whether a failed check made the member down in the explained round.
+/// Whether a failed check would have made the member down in the explained round.
 fn is_enforced(explanation: &Explanation, background: &Background) -> bool {
     checks::is_enforced(explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref()), background.was_listed)
 }

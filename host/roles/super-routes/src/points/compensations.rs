@@ -118,7 +118,7 @@ async fn parse_lines(app: &App, body: &CompensateBody) -> Result<Vec<Compensatio
     Ok(lines)
 }
 
-/// The digest of the request's `key`, under which the cluster pays the compensation only once.
+/// The digest under which the cluster knows the request's `key`, so that it pays only once.
 fn find_key_digest(state: &Cluster, lines: &[Compensation], key: Option<&str>) -> Option<Digest> {
     let key = key?;
     // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
