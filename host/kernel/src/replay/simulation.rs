@@ -1,6 +1,9 @@
 //! Settles rounds in states that are never stored: those of [shadows](crate::replay::shadow) and
 //! [backtests](crate::replay::backtest).
 //!
+//! A simulation reuses the reports of real rounds, but its queue and standings can differ from the real ones. So
+//! [`Report::reorder`] fits a report to the simulated queue, and `complete_report` adds what supers would have seen.
+//!
 //! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
 //! cluster. It leaves out only the work that serves the disk, readers and other supers.
 
@@ -69,11 +72,11 @@ impl State {
 
         // The rounds may be from before an upgrade, whose rules would misread the candidate's schema.
         let effects = &mut Effects::default();
-        let level = self.meta.level;
-        self.meta.level = level.max(row.schema().feature().level());
-        self.upgrade_memory(level, effects);
+        let original_level = self.meta.level;
+        self.meta.level = original_level.max(row.schema().feature().level());
+        self.upgrade_memory(original_level, effects);
         self.activate_scheduled(slot, settled.next(), effects);
-        self.meta.level = level;
+        self.meta.level = original_level;
 
         // Members that the active policy excluded do not count towards the new policy's cap.
         self.slot_mut(slot).row.moves_accepted = settled;
@@ -94,29 +97,25 @@ impl State {
     /// Adds to a real report what supers would have seen of the members whose simulated standing differs.
     pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
-            let presence = report.presence(at);
-
-            // A live follower asks to return when its suspension is due. The real report shows whether it asked only
-            // if the same suspension is due in reality too.
-            if member.asks_to_return(self.meta.settled, presence)
-                && let Some(real_member) = real.members.get(node)
-            {
-                let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
-                    && real_member.asks_to_return(self.meta.settled, presence);
-                if !is_due_too {
-                    report.return_requests.set(at);
-                }
+            if let Some(real_member) = real.members.get(node) {
+                self.add_return_request(report, at, member, real_member);
+                mark_down_after_ban(report, at, real_member, &real.meta);
             }
+        }
+    }
 
-            // No super pings a member that the real policy has banned. If it stays away after that ban, it counts as
-            // down, because a milder policy would otherwise never judge it.
-            if presence == Presence::Unknown
-                && real.members.get(node).is_some_and(|other| other.stays_away_after_ban(&real.meta))
-                && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
-            {
-                *code = Presence::Down.code();
-                *facts = fact::ABSENT;
-            }
+    /// A live follower asks to return when its suspension is due. The real report shows whether it asked only if the
+    /// same suspension is due in reality too. Otherwise, this assumes that it asked.
+    fn add_return_request(&self, report: &mut Report, at: usize, member: &Member, real_member: &Member) {
+        let presence = report.presence(at);
+        if !member.asks_to_return(self.meta.settled, presence) {
+            return;
+        }
+
+        let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
+            && real_member.asks_to_return(self.meta.settled, presence);
+        if !is_due_too {
+            report.return_requests.set(at);
         }
     }
 
@@ -147,6 +146,18 @@ impl State {
     }
 }
 
+/// No super pings a member that the real policy has banned. If it stays away after that ban, it counts as down, because
+/// a milder policy would otherwise never judge it.
+fn mark_down_after_ban(report: &mut Report, at: usize, real_member: &Member, real_meta: &Meta) {
+    if report.presence(at) == Presence::Unknown
+        && real_member.stays_away_after_ban(real_meta)
+        && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
+    {
+        *code = Presence::Down.code();
+        *facts = fact::ABSENT;
+    }
+}
+
 impl Member {
     /// Whether the member's ban is over, and a live follower would have connected again by now.
     pub(crate) fn stays_away_after_ban(&self, meta: &Meta) -> bool {
@@ -160,10 +171,16 @@ impl Member {
     pub fn is_missing_despite_ban(&self, meta: &Meta) -> bool {
         let hot = &self.hot;
         let is_by_policy = self.profile.decided_by.is_some();
-        // An operator's ban closes the connection at once, and the member leaves the queue with the next round.
-        let was_down = if is_by_policy { hot.last_up < hot.excluded_at } else { hot.left_at.since(hot.last_up) > 1 };
+        let was_silent = if is_by_policy {
+            // A policy bans in a round, and the member was not up in that round.
+            hot.last_up < hot.excluded_at
+        } else {
+            // An operator's ban closes the connection at once, and the member leaves the queue with the next round.
+            // So the ban explains one silent round, but no more.
+            hot.left_at.since(hot.last_up) > 1
+        };
         // A member that was banned for failed checks has answered its last ping.
-        let was_down = was_down && self.profile.without_service_since.is_none();
+        let was_down = was_silent && self.profile.without_service_since.is_none();
         was_down || self.stays_away_after_ban(meta)
     }
 

@@ -18,6 +18,9 @@ use crate::response::{ChangeResponse, Freshness};
 ///
 /// The request's headers select the command. `by.key` is its `Idempotency-Key`, with which a repeat gets the first
 /// reply. `tag` is from `If-Match`, with which the kernel refuses the change if the resource has changed.
+///
+/// A repeat is detected in two ways. By key: before the proposal, the state has a reply for the same key. By name: the
+/// proposal has no effect, because the payout, operator or join token exists. The second way needs no key.
 pub async fn propose_operation(
     app: &App,
     by: ChangeAuthor,
@@ -42,8 +45,12 @@ pub async fn propose_operation(
             _key_guard = Some(app.caches.in_flight.enter(key).await);
 
             let request = by.request.unwrap_or_else(|| request_digest(&operate.operation, &operate.reason));
+            // A key that was used for another request gives a rejection. It is dropped here, because the kernel checks
+            // the key again when it applies the command, and rejects it then.
             let first = app.answer_from_state(move |state| state.first_reply(&key, request).ok().flatten()).await?;
             if let Some(first) = first {
+                // The key already proves the repeat, so only the error matters: if the first request failed because the
+                // name exists with other terms, its repeat must fail too.
                 check_repeat_by_name(app, &first, operation).await?;
                 by.repeat.set();
                 return Ok(first);

@@ -25,15 +25,21 @@ use rest::tag::{IfNoneMatch, Tag};
 use crate::App;
 use crate::conditions::Tagged;
 
-/// The `ETag` for a tag of the policies. Their view shows rounds as durations and dates, so it also depends on those.
+/// The `ETag` of the policies, which has two parts. `tag` is the kernel's digest of what operators have decided. The
+/// variant covers other parts of the view.
+///
+/// `If-Match` compares only the digest, so a new variant does not make a change fail. `If-None-Match` compares both
+/// parts, so a new variant gives the reader a fresh view.
 pub fn etag(tag: Digest, state: &Cluster) -> Tag {
     Tag::with_variant(tag, variant(state))
 }
 
 /// A number for the parts of the view that can change while the tag stays: the progress of uploads, the interval of
 /// rounds, the dates of scheduled activations, and the memories of policies.
+///
+/// The number is never decoded. The values are mixed only so that it changes when one of them does.
 fn variant(state: &Cluster) -> u64 {
-    // The interval fits into the lower 32 bits, so the uploaded bytes get the upper ones.
+    // The interval fits into the lower 32 bits and the uploaded bytes get the upper ones, so they cannot cancel out.
     let uploaded: u64 = state.uploads.values().map(|(_, bytes)| bytes.len() as u64).sum();
     let base = (uploaded << 32) + state.meta.settings.interval_ms;
 
@@ -75,8 +81,8 @@ pub async fn policies(
             let mut view = PoliciesView::of(state, &rounds);
             view.show_compiling(part.node, &compiling);
 
-            // The end of a compilation changes the answer, but not the state. Reversed, the count lands in the highest
-            // bits, away from the interval and the uploaded bytes.
+            // The end of a compilation changes the answer, but not the state. So the number of compilations is mixed
+            // in too. Reversed, it lands in the highest bits, where it does not cancel out the other values.
             let variant = variant(state) ^ (compiling.len() as u64).reverse_bits();
             (Tag::with_variant(state.policies_tag(), variant), view)
         },

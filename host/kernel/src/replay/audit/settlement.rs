@@ -1,7 +1,8 @@
 //! Derives a settlement from its signed partial reports, and compares it with the leader's.
 //!
 //! [`check`] has two steps. It merges the partial reports again and compares the merged report. Then it calls the ban
-//! and the reward policy again and compares their decisions.
+//! and the reward policy again and compares their decisions. A call for which the leader recorded a fault is not
+//! run again: only its input is compared.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -44,15 +45,18 @@ impl Base {
     }
 }
 
-/// Checks a settlement against the state from which the leader built it. If a policy cannot run here, checks the rest
-/// and returns the cause.
+/// Why a settlement was not fully checked: one of its policies cannot run here.
+type UncheckedReason = String;
+
+/// Checks a settlement against the state from which the leader built it. `Ok(None)` means that it was fully checked.
+/// `Ok(Some(_))` means that a policy cannot run here, and that the rest has no difference.
 pub(super) fn check(
     state: &State,
     bases: &VecDeque<Base>,
     settle: &Settle,
     policies: &mut dyn Policies,
     totals: &mut Totals,
-) -> Result<Option<String>, Box<Difference>> {
+) -> Result<Option<UncheckedReason>, Box<Difference>> {
     value("log index of the policies' input", &settle.state_index, &state.meta.applied)?;
     check_report_with_any_base(state, bases, settle)?;
 
@@ -71,8 +75,9 @@ fn check_report_with_any_base(state: &State, bases: &VecDeque<Base>, settle: &Se
     let first = settle.partials.first().and_then(|signed| minicbor::decode::<PartialReport>(&signed.payload).ok());
     let named_base = first.map(|partial| partial.open.base);
     let candidates = bases.iter().filter(|base| named_base.is_none_or(|named| named == base.round));
-    let compared = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
-    compared.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named_base), state.meta.settled)))
+    // One base that fits is enough. If none fits, the difference from the last one is reported.
+    let any_fits = candidates.map(|base| check_report(state, base, settle)).reduce(Result::or);
+    any_fits.unwrap_or_else(|| Err(Difference::new("base of the round", optional(named_base), state.meta.settled)))
 }
 
 fn check_report(state: &State, base: &Base, settle: &Settle) -> Compared {
@@ -118,6 +123,7 @@ fn check_holdings(base: &Base, partials: &[PartialReport]) -> Compared {
     let signed = partials.iter().filter_map(|partial| partial.holdings_digest);
     let mut differing = signed.filter(|digest| *digest != derived);
     let largest_minority = base.seats.len() / 2;
+    // `nth` counts from 0, so it finds a digest only if a majority of the seats differs.
     let Some(recorded) = differing.nth(largest_minority) else { return Ok(()) };
 
     let subject = format!("digest of the balances that the supers signed after round {}", base.round);
@@ -159,7 +165,7 @@ fn check_decisions(
     settle: &Settle,
     policies: &mut dyn Policies,
     totals: &mut Totals,
-) -> Result<Option<String>, Box<Difference>> {
+) -> Result<Option<UncheckedReason>, Box<Difference>> {
     let inputs = DecisionInputs::gather(state, settle.report.clone(), Vec::new(), settle.now_ms).without_points_limit();
     let mut calls = Calls { state, totals, unavailable: None };
     let ban = calls.prepare(Slot::Ban, &settle.ban, &inputs, policies)?;
@@ -201,8 +207,11 @@ struct Calls<'a> {
 }
 
 impl Calls<'_> {
-    /// The policy to call again. `None` if no call is due, the leader recorded no decision, or the policy cannot run
-    /// here. In the last two cases, this checks only the input of the call.
+    /// The policy to call again. `None` in three cases:
+    ///
+    /// - No call is due, so there is nothing to check.
+    /// - The leader recorded a fault or no call. Only the input is compared.
+    /// - The policy cannot run here. The cause is noted in `unavailable`, and only the input is compared.
     fn prepare<T>(
         &mut self,
         slot: Slot,

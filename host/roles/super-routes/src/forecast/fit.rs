@@ -5,6 +5,9 @@
 //!
 //! The constants are fitted to the older hours and scored on the newest third, so that the scores do not flatter them.
 //! The result is only advice to an operator. This code can therefore use floats, which the kernel cannot.
+//!
+//! An hour is named by its age, which runs against time: the newest hour has the age 0, and the hour after `age` is
+//! `age - 1`.
 
 mod score;
 mod search;
@@ -119,8 +122,8 @@ impl Timeline {
     }
 }
 
-/// Adds the hours of these ages to the rates, oldest first. Passes the cases of each hour that is younger than
-/// `cases_below` to `take`.
+/// Adds the hours of these ages to the rates, oldest first, so from the highest age down. Passes the cases of each
+/// hour whose age is below `cases_below` to `take`. The timelines keep their rates, so another call can continue.
 fn replay(timelines: &mut [Timeline], ages: Range<usize>, cases_below: usize, mut take: impl FnMut(&[Case])) {
     let mut cases = Vec::new();
     for age in ages.rev() {
@@ -151,6 +154,7 @@ fn fit(mut timelines: Vec<Timeline>, forecast_hours: usize, current: Prior) -> R
 
     let mut current_scorer = Scorer::new(current);
     let mut learned_scorer = Scorer::new(histogram.best_prior());
+    // This replay continues the first one: the rates already include all hours of the age `fitted_from` and older.
     replay(&mut timelines, OUTCOME_HOURS..fitted_from, scored_below, |cases| {
         current_scorer.add_hour(cases);
         learned_scorer.add_hour(cases);

@@ -8,7 +8,6 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::operator::maintenance::{WindowChoice, WindowEnd, WindowRequest};
 use kernel::{Feature, NodeId, Operation, Rejection, Reply};
-use rest::input::COMPENSATION_BYTES;
 use rest::parameters::{DryRunQuery, PreviewBody};
 
 use super::bans::named_nodes;
@@ -16,6 +15,9 @@ use crate::App;
 use crate::conditions::ChangeAuthor;
 use crate::operate::{apply_change, propose_operation, require_members, require_text, unexpected_reply};
 use crate::response::{ChangeResponse, Freshness};
+
+/// Maximum bytes of a request to add or lift maintenance, which can list many members.
+const MAINTENANCE_BYTES: usize = 4 << 20;
 
 /// Finds the nodes that the field `node` or `nodes` names. Fails unless all of them are members.
 async fn find_members(
@@ -41,7 +43,7 @@ async fn find_members(
 pub async fn add(
     by: ChangeAuthor,
     State(app): State<App>,
-    PreviewBody(body): PreviewBody<AddMaintenanceBody, COMPENSATION_BYTES>,
+    PreviewBody(body): PreviewBody<AddMaintenanceBody, MAINTENANCE_BYTES>,
 ) -> Result<ChangeResponse<MaintenanceAdded>, Problem> {
     let end = match (body.end_ms, body.duration_ms) {
         (Some(end_ms), None) => WindowEnd::At(end_ms),
@@ -86,7 +88,7 @@ fn preview_add(
 pub async fn lift(
     by: ChangeAuthor,
     State(app): State<App>,
-    PreviewBody(body): PreviewBody<LiftMaintenanceBody, COMPENSATION_BYTES>,
+    PreviewBody(body): PreviewBody<LiftMaintenanceBody, MAINTENANCE_BYTES>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
     require_text("reason", &body.reason)?;
     let nodes = find_members(&app, &by, body.node.as_deref(), body.nodes.as_deref()).await?;

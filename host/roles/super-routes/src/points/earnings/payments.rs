@@ -20,8 +20,11 @@ struct PaymentKey {
 
 /// Adds up the rows that [`is_wanted`] selects, by payout and address. `None` if there are too many rows.
 ///
+/// A candidate is a payout that was closed in the period or after it, and so may have paid points of the period. Later
+/// payouts matter because points can wait for an address or a minimum, and a returned row is paid again.
+///
 /// `current_keys` maps each key of a node that earned in the period to its current key. [`Coverage`] follows those
-/// nodes into later payouts. With an `address_scope`, the addresses of all other nodes are hidden.
+/// nodes into later payouts until they are paid. With an `address_scope`, addresses of nodes outside it are hidden.
 pub(super) fn read(
     store: &Store,
     candidates: &[Candidate],
@@ -30,6 +33,8 @@ pub(super) fn read(
     owner: Option<NodeId>,
     address_scope: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
+    // The store finds a row by the key of its node or of its owner. The owner's key adds the rows of nodes that it had
+    // at the payout, but that are not in `nodes`.
     let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), current_keys);
     let mut payments = Vec::new();
     let mut row_count = 0;
