@@ -210,6 +210,7 @@ mod tests {
             ("help earn", "did you mean `pingward earnings`?"),
             ("set", "did you mean `pingward nodes set`?"),
             ("nodes sett a", "did you mean `pingward nodes set`?"),
+            ("nodes add https://mirror.example/", "`pingward nodes sync FILE`"),
             ("unban a", "`pingward bans lift`"),
             ("logs", "`pingward events`"),
             ("uptime", "`pingward nodes NODE`"),

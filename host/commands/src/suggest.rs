@@ -30,6 +30,11 @@ const USUAL_WORDS: &[(&[&str], &str)] = &[
     (&["uptime"], "`pingward nodes NODE` shows a node's uptime, and `pingward status` the health of the network"),
     (&["console", "dashboard", "web"], "open a node's REST address in a browser, by default http://127.0.0.1:8080"),
     (&["plugin", "plugins"], "plugins are called policies: see `pingward policy`"),
+    (&["swap", "policy swap"], "`pingward policy stage SLOT FILE --activate` swaps a policy"),
+    (
+        &["nodes add"],
+        "`pingward nodes sync FILE` adds the URLs in a file, and `pingward token create` invites a node that runs pingward",
+    ),
     (&["invite"], "`pingward token create` invites a node"),
     (&["earnings --month"], "choose a month with `--from 2027-01 --to 2027-01`"),
 ];
@@ -94,4 +99,16 @@ fn similar_command(command: &Command, path: &[&str], word: &str) -> Option<Strin
         return None;
     }
     Some(format!("did you mean {}?", lines.join(" or ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn swap_leads_to_policy_stage() {
+        for tip in [usual_word(&["policy"], "swap"), usual_word(&[], "swap")] {
+            assert!(tip.unwrap().contains("policy stage SLOT FILE --activate"));
+        }
+    }
 }

@@ -235,9 +235,9 @@ fn check_output(line: &str, printed: &str) {
             &["nothing was staged", "rounds", "shadow"]
         }
         _ if line.starts_with("pingward policy stage ban --policy-config") => {
-            &["ban: 5 → 40 (5 s → 40 s)", "1 of 1 super\n", "decides the ban slot from round"]
+            &["ban: 5 → 40 (5 s → 40 s)", "decides the ban slot from round"]
         }
-        _ if line.starts_with("pingward policy stage ban") => &["my-ban-rule", "1 of 1 super\n"],
+        _ if line.starts_with("pingward policy stage ban") => &["my-ban-rule"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
         _ if line.starts_with("pingward policy shadow my") => &["runs beside the active ban policy from round"],

@@ -34,10 +34,12 @@ const PROGRAM: Program = Program {
     check_policy: Some(author::check::check_configured_policy),
 };
 
-/// Ping the nodes of a network, pay those that answer, and ban those that do not
+/// Monitor, pay and ban the nodes of a network, and sign its users' records
 ///
-/// Policies decide who is paid and who is banned. They are plugins: WebAssembly components that change on a live network.
-/// Every node also has a REST API, which it describes at /openapi.json.
+/// Supers ping the nodes or check their URLs, pay points to those that work, and ban those that fail. Validators
+/// confirm the points, and sign and store records. Policies decide pay, bans, checks and signing. They are plugins:
+/// WebAssembly components that change on a live network. Every node also has a web console and a REST API, which it
+/// describes at /openapi.json.
 #[derive(Debug, Parser)]
 #[command(
     name = "pingward",

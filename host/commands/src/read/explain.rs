@@ -72,10 +72,35 @@ impl Question {
             let typed = source.connection.as_typed();
             let options = (if is_own { FOLLOWER_OPTIONS } else { LISTED_OPTIONS }, typed.as_str());
             let folds = !self.evidence && self.round.is_none() && std::io::stdout().is_terminal();
-            source.output().show(&explanation, |explanation| text(explanation, options, folds))?;
+            source.output().show(&explanation, |explanation: &Explanation| {
+                let mut explanation = explanation.clone();
+                if self.evidence {
+                    lead_with_pay(&mut explanation.text, explanation.round);
+                }
+                text(&explanation, options, folds)
+            })?;
             Ok((api, explanation))
         })
     }
+}
+
+/// Moves the pay from the end of the evidence to the top. If the node got nothing, its state stays first, as the likely cause.
+fn lead_with_pay(paragraphs: &mut Vec<Paragraph>, round: u64) {
+    let pay = paragraphs.iter_mut().filter(|paragraph| paragraph.evidence).find_map(|paragraph| {
+        let at = paragraph.sentences.iter().position(|sentence| is_pay(sentence))?;
+        Some(paragraph.sentences.split_off(at))
+    });
+
+    if let Some(sentences) = pay {
+        paragraphs.retain(|paragraph| !paragraph.sentences.is_empty());
+        paragraphs.insert(0, Paragraph { title: format!("Pay in round {round}"), sentences, evidence: true });
+    }
+}
+
+fn is_pay(sentence: &str) -> bool {
+    sentence
+        .strip_prefix("The node got ")
+        .is_some_and(|rest| rest.starts_with(|digit: char| matches!(digit, '1'..='9')))
 }
 
 /// The commands in the advice get the `typed` options instead of the `usual` ones, because the super cannot know where the
@@ -137,6 +162,27 @@ fn shorten(paragraphs: &mut Vec<Paragraph>, advice: &[Advice]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_evidence_leads_with_the_pay_if_there_is_any() {
+        for (pay, expected) in [
+            ("The node got 15 points.", "The node got 15 points. It served. It was good."),
+            ("The node got 0 points.", "It served. It was good. The node got 0 points."),
+        ] {
+            let mut paragraphs = vec![
+                Paragraph { title: "Now".into(), sentences: vec!["It served.".into()], evidence: false },
+                Paragraph {
+                    title: "Decided".into(),
+                    sentences: vec!["It was good.".into(), pay.into()],
+                    evidence: true,
+                },
+            ];
+            lead_with_pay(&mut paragraphs, 5);
+
+            let sentences: Vec<String> = paragraphs.into_iter().flat_map(|paragraph| paragraph.sentences).collect();
+            assert_eq!(sentences.join(" "), expected);
+        }
+    }
 
     #[test]
     fn the_past_gives_way_first_and_the_cause_and_its_cure_stay() {

@@ -65,6 +65,11 @@ pub(super) fn reason_of(certificate: Option<&CertificateView>) -> &str {
     certificate.map_or("", |certificate| &certificate.reason)
 }
 
+/// The validators also sign a refusal, but a reader takes "signed" for an acceptance.
+pub(super) fn signers_label(state: &str) -> &'static str {
+    if state == "refused" { "refused by" } else { "signed by" }
+}
+
 pub(super) fn signers(certificate: &CertificateView) -> String {
     pluralize(&certificate.signatures.len(), "validator", "validators")
 }
@@ -142,7 +147,7 @@ fn record_text(record: &RecordView) -> String {
             rows.push(("reason", reason.to_owned()));
         }
         rows.push(("batch", field(&certificate.batch)));
-        rows.push(("signed by", signers(certificate)));
+        rows.push((signers_label(&record.state), signers(certificate)));
         rows.push(("policy", field(&certificate.policy)));
     }
 

@@ -12,7 +12,7 @@ use kernel::records::review::POLICY_FAULT_REASON;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::record::{reason_of, signers};
+use super::record::{reason_of, signers, signers_label};
 use crate::client::{ApiClient, decode, is_bad_request, is_outcome_unknown};
 use crate::failure::Failure;
 use crate::signed::Request;
@@ -157,6 +157,17 @@ fn fee_text(receipt: &Submitted) -> Option<String> {
 }
 
 pub(crate) fn receipt_text(answer: &Submitted) -> String {
+    pairs(&receipt_rows(answer))
+}
+
+/// For `record submit`, whose error gives the reason of a refusal.
+pub(super) fn receipt_without_reason(answer: &Submitted) -> String {
+    let mut rows = receipt_rows(answer);
+    rows.retain(|(label, _)| *label != "reason");
+    pairs(&rows)
+}
+
+fn receipt_rows(answer: &Submitted) -> Vec<(&'static str, String)> {
     let mut rows = vec![
         ("digest", field(&answer.digest)),
         ("sequence", field(&answer.sequence)),
@@ -170,9 +181,9 @@ pub(crate) fn receipt_text(answer: &Submitted) -> String {
         if !reason.is_empty() {
             rows.push(("reason", reason.to_owned()));
         }
-        rows.push(("signed by", signers(certificate)));
+        rows.push((signers_label(&answer.state), signers(certificate)));
     }
-    pairs(&rows)
+    rows
 }
 
 #[cfg(test)]
@@ -229,6 +240,11 @@ mod tests {
             assert!(hint.contains(&format!("`pingward record get {} --api b`", digest())), "{hint}");
             assert_eq!(hint.contains(REPEAT), can_continue, "{hint}");
         }
+    }
+
+    #[test]
+    fn a_refused_record_is_not_called_signed() {
+        assert_eq!([signers_label("refused"), signers_label("signed")], ["refused by", "signed by"]);
     }
 
     #[test]

@@ -21,7 +21,7 @@ use rest::signed::read_well_formed_envelope;
 use serde_json::Value;
 
 use super::resume::ResumeId;
-use super::submission::{Submission, WaitFor, receipt_text};
+use super::submission::{Submission, WaitFor, receipt_without_reason};
 use crate::client::{ApiClient, SigningContext, unless_private};
 use crate::failure::Failure;
 use crate::files;
@@ -169,7 +169,8 @@ impl Submit {
 
     /// Prints the receipt if there is one, also of a record that is not signed.
     fn finish(&self, submission: &Submission, answer: Result<Value, Failure>) -> Result<(), Failure> {
-        let printed = answer.as_ref().map_or(Ok(()), |answer| self.connection.output.show(answer, receipt_text));
+        let printed =
+            answer.as_ref().map_or(Ok(()), |answer| self.connection.output.show(answer, receipt_without_reason));
         // A closed output ends a command with 0, so it must not hide a failure.
         submission.check(answer).and(printed)
     }

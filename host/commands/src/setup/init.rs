@@ -154,9 +154,14 @@ impl Init {
             block_on(self.ask_supers(&config, &mut new))?;
         }
 
-        let key = if new.write_key()? { "the key" } else { "kept the existing key" };
+        let is_new_key = new.write_key()?;
         new.write_config()?;
-        note(&format!("wrote {} and {key} {}", file.display(), config.key_file.display()));
+
+        // The files exist even if the output fails, so the notes about them still follow.
+        let printed = print_files(&config, self.output);
+        if !is_new_key {
+            note("kept the existing key");
+        }
 
         let obstacles = obstacles::find(program, &new.config()?);
         for obstacle in &obstacles {
@@ -168,7 +173,7 @@ impl Init {
 
         let next = if obstacles.is_empty() { "start it" } else { "correct that, then start it" };
         note(&format!("{next}: {}", start_command(&file)));
-        print_files(&config, self.output)
+        printed
     }
 
     fn plan(&self, program: &Program) -> Result<NewNode, Failure> {

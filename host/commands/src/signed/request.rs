@@ -29,7 +29,7 @@ use crate::text::pluralize;
 
 /// Maximum size of a file, which holds the claims for about 20,000 nodes.
 const FILE_BYTES: u64 = 32 << 20;
-const FILE_HINT: &str = "name a file that a command has written with --sign-only";
+const FILE_HINT: &str = "name a file that a command has written with --sign-only; to have the validators sign your own file, run `pingward record submit FILE`";
 
 /// A payload of a known type. All its signatures are valid.
 #[derive(Clone, Debug)]
@@ -273,4 +273,14 @@ pub(super) fn create_file(path: &Path, requests: &[Request]) -> Result<(), Failu
 
 pub(super) fn replace_file(path: &Path, requests: &[Request]) -> Result<(), Failure> {
     Destination::find(path, Existing::Replace)?.write(file_text(requests).as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::invalid;
+
+    #[test]
+    fn a_file_that_is_no_request_leads_to_record_submit() {
+        assert!(invalid("it is a note").hint.unwrap().contains("`pingward record submit FILE`"));
+    }
 }

@@ -37,32 +37,23 @@ impl New {
     pub fn run(self) -> Result<(), Failure> {
         let dir = self.name.display();
         let (language, source_file, first_step) = match self.lang {
-            Language::Rust => (
-                authoring::Language::Rust,
-                "src/lib.rs",
-                format!("test it:  cargo test --manifest-path {dir}/Cargo.toml\n"),
-            ),
+            Language::Rust => (authoring::Language::Rust, "src/lib.rs", String::new()),
             Language::C => (authoring::Language::C, "rule.c", String::new()),
-            Language::Js => (authoring::Language::JavaScript, "rule.js", format!("first:    npm ci --prefix {dir}\n")),
+            Language::Js => (authoring::Language::JavaScript, "rule.js", format!("npm ci --prefix {dir} && ")),
             Language::Python => (
                 authoring::Language::Python,
                 "rule.py",
-                format!(
-                    "first:    python3 -m venv {dir}/.venv && {dir}/.venv/bin/pip install -r {dir}/requirements.txt\n\
-                     test it:  generate the bindings, and run test_rule.py, as {dir}/README.md shows\n"
-                ),
+                format!("python3 -m venv {dir}/.venv && {dir}/.venv/bin/pip install -r {dir}/requirements.txt && "),
             ),
         };
 
         let name = self.name.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         authoring::project(&self.name, name, self.slot, language).map_err(|error| Failure::plain(error.to_string()))?;
 
-        note(&format!(
-            "created {dir}; the policy is in {dir}/{source_file}\n{first_step}build it: pingward policy build {dir}\n\
-             try it:   pingward policy test {dir}"
-        ));
         let answer = serde_json::json!({ "project": dir.to_string(), "slot": self.slot.name(), "source": source_file });
-        self.output.print(&answer, |_| pairs(&[("project", dir.to_string()), ("slot", self.slot.to_string())]))
+        self.output.print(&answer, |_| pairs(&[("project", dir.to_string()), ("slot", self.slot.to_string())]))?;
+        note(&format!("edit {dir}/{source_file}, then build it: {first_step}pingward policy build {dir}"));
+        Ok(())
     }
 }
 

@@ -17,6 +17,8 @@ use super::status::policies_of_slot;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Nodes go on compiling during an election, so the wait outlasts one of this length.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
+/// An activation that waits for less than this shows no progress.
+const QUIET_TIME: Duration = Duration::from_secs(3);
 
 /// The latest states of the nodes for one policy.
 pub struct Progress<'a> {
@@ -25,15 +27,19 @@ pub struct Progress<'a> {
     digest: &'a str,
     began: Instant,
     nodes: Vec<ReplicaView>,
+    /// The states at the last line of progress.
+    shown: Vec<ReplicaView>,
+    quiet_time: Duration,
 }
 
 impl<'a> Progress<'a> {
     pub fn new(api: &'a ApiClient, slot: Slot, digest: &'a str) -> Self {
-        Self { api, slot, digest, began: Instant::now(), nodes: Vec::new() }
+        Self { api, slot, digest, began: Instant::now(), nodes: Vec::new(), shown: Vec::new(), quiet_time: QUIET_TIME }
     }
 
     /// Waits for every node, and fails unless all can run the policy.
     pub async fn wait_for_all(&mut self) -> Result<(), Failure> {
+        self.quiet_time = Duration::ZERO;
         self.wait_until(|_| false).await?;
         let failed = self.names(Readiness::Failed);
         if failed.is_empty() {
@@ -94,8 +100,9 @@ impl<'a> Progress<'a> {
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
         })?;
 
-        let before = std::mem::replace(&mut self.nodes, nodes(policy).cloned().collect());
-        if self.nodes != before {
+        self.nodes = nodes(policy).cloned().collect();
+        if self.nodes != self.shown && self.began.elapsed() >= self.quiet_time {
+            self.shown.clone_from(&self.nodes);
             let all = if policy.validators.is_empty() {
                 pluralize(&self.nodes.len(), "super", "supers")
             } else {

@@ -163,11 +163,12 @@ impl Stage {
     async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
         let staged = decode::<StagedView>(&answer)?;
         let output = self.connection.output;
-        if self.activate {
+        let is_shown_first = self.wait || !staged.warnings.is_empty() || !staged.notes.is_empty();
+        if !self.activate {
+            output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
+        } else if is_shown_first {
             // The warnings must come before the activation, but JSON is one document, which is complete only after it.
             output.explain(&staged_text(&staged))?;
-        } else {
-            output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
         }
 
         // Without this note, a lost connection would leave open how far the command has come.
@@ -186,11 +187,18 @@ impl Stage {
 
         let activation =
             Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await;
-        let activation = activation.inspect_err(explain).map_err(|failure| failure.with("digest", staged.digest))?;
+        if activation.is_err() && !is_shown_first {
+            // The policy stays staged, so its digest is needed. A closed output must not hide the activation's failure.
+            let _ = output.explain(&staged_text(&staged));
+        }
+
+        let digest = staged.digest.clone();
+        let activation = activation.inspect_err(explain).map_err(|failure| failure.with("digest", digest))?;
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);
         }
-        output.print(&answer, |_| sentences(&activation.summary))
+        output.print(&answer, |_| sentences(&activation.summary))?;
+        if is_shown_first { Ok(()) } else { output.explain(&activated_text(&staged)) }
     }
 }
 
@@ -238,6 +246,19 @@ fn staged_text(answer: &StagedView) -> String {
     rows.push(("ready", format!("{ready} of {supers}{others}")));
     rows.extend(answer.approvals.as_ref().map(|approvals| ("approvers", signers_text(approvals))));
 
+    pairs(&rows) + &changes_text(&answer.diff) + &remarks_text(answer)
+}
+
+/// What follows the result of an activation, which has the digest and the memory already.
+fn activated_text(answer: &StagedView) -> String {
+    let mut text = changes_text(&answer.diff);
+    if let Some(rehearsed) = &answer.rehearsed {
+        text.push_str(&sentences(&format!("rehearsed {}", rehearsed.text())));
+    }
+    text + &remarks_text(answer)
+}
+
+fn remarks_text(answer: &StagedView) -> String {
     let removed = answer.removed.as_ref().map(|removed| {
         format!(
             "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
@@ -246,8 +267,7 @@ fn staged_text(answer: &StagedView) -> String {
         )
     });
     let notes = answer.notes.iter().chain(answer.handover.iter().flat_map(|handover| &handover.notes));
-    let remarks = notes_text(notes) + &warnings_text(&answer.warnings);
-    pairs(&rows) + &changes_text(&answer.diff) + &remarks + &removed.unwrap_or_default()
+    notes_text(notes) + &warnings_text(&answer.warnings) + &removed.unwrap_or_default()
 }
 
 fn notes_text<'a>(notes: impl IntoIterator<Item = &'a String>) -> String {
@@ -273,11 +293,17 @@ fn next_steps(answer: &StagedView, options: &str) -> String {
 
 /// What differs from the active policy; empty if nothing does, or if the super is too old to say.
 fn changes_text(diff: &[Difference]) -> String {
-    if diff.is_empty() {
+    let shown: Vec<Difference> = diff.iter().filter(|difference| !is_obsolete_key(difference)).cloned().collect();
+    if shown.is_empty() {
         String::new()
     } else {
-        sentences(&format!("compared with the active policy:{}", diff_lines(diff)))
+        sentences(&format!("compared with the active policy:{}", diff_lines(&shown)))
     }
+}
+
+/// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.
+fn is_obsolete_key(difference: &Difference) -> bool {
+    difference.new.is_null() && difference.text.contains(" → none")
 }
 
 fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_given: bool) -> String {

@@ -39,8 +39,10 @@ pub(super) async fn send(api: &ApiClient, route: &str, component: &[u8], config:
         return Ok(answer);
     }
 
-    note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
-    note("waiting while the super compiles it");
+    if !policy::compiles_quickly(component.len()) {
+        note(&format!("sending {} KiB to {}", component.len().div_ceil(1_024), api.address()));
+        note("waiting while the super compiles it");
+    }
 
     let parts = [("component", component), ("config", config.as_bytes())];
     tokio::select! {
