@@ -8,6 +8,7 @@ pub(super) fn check_features(api: &str) {
     check_tenures(api);
     check_planned_work(api);
     check_released_url(api);
+    check_last_ban(api);
 }
 
 /// Each of three sets has sealed one record. An admin withdrew the first two, and undid that for the first.
@@ -31,4 +32,10 @@ fn check_released_url(api: &str) {
     let [old, new] = ["lost-key", "new-key"].map(|name| get(api, &format!("/v1/nodes/{name}")));
     assert_eq!((&old["state"], &old["url"]), (&json!("dropped"), &new["url"]));
     assert!(old["owner"].is_string() && new["owner"].is_string() && old["owner"] != new["owner"]);
+}
+
+/// The node was banned twice. The policy knows of the first ban only from the columns, which the audit derives again.
+fn check_last_ban(api: &str) {
+    let reason = get(api, "/v1/nodes/repeater/explain")["now"]["reason"].take();
+    assert!(reason.as_str().unwrap().contains("for longer because of a ban"), "{reason}");
 }
