@@ -69,7 +69,7 @@ impl OutcomeCounts {
 
 /// A problem of the last round.
 #[derive(Debug)]
-struct Problem {
+struct CheckProblem {
     alert: Alert,
     /// For how many rounds it has lasted.
     rounds: u32,
@@ -105,7 +105,7 @@ pub struct CheckWatch {
     members: Option<OutcomeCounts>,
     pool_members: Option<usize>,
     expiring_certificates: Option<usize>,
-    problems: Vec<Problem>,
+    problems: Vec<CheckProblem>,
     /// The problems of the last round that the alerts about other problems replace.
     hidden: Vec<Alert>,
     changed_files: ChangedFiles,
@@ -221,10 +221,10 @@ impl CheckWatch {
     }
 
     /// Counts the rounds of a problem, including the round that is being evaluated.
-    fn count_rounds(&self, alert: Alert) -> Problem {
+    fn count_rounds(&self, alert: Alert) -> CheckProblem {
         let before = self.problems.iter().find(|problem| problem.alert.is_same_problem(&alert));
         let rounds = before.map_or(1, |problem| problem.rounds.saturating_add(1));
-        Problem { alert, rounds }
+        CheckProblem { alert, rounds }
     }
 }
 
