@@ -74,7 +74,7 @@ pub use decisions::{
     Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,
     SettingsPreview, Warning,
 };
-pub use differences::{ConfigKey, Difference, PolicyAbout, PolicyParts};
+pub use differences::{COMPONENT_KEY, ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};
 pub use health::{Conditions, HealthState, MembersByActivity, NetworkHealth, PoolHealth, Stoppage, tolerated_failures};

@@ -18,6 +18,8 @@ use super::{Unit, settings};
 const VALUE_BYTES: usize = 80;
 /// Maximum number of reasons in the description of a policy, which can have 1,000.
 const MAX_REASONS: usize = 32;
+/// The key of the difference between two components.
+pub const COMPONENT_KEY: &str = "(component)";
 
 /// A value that changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -104,7 +106,7 @@ impl Difference {
                 readable: None,
                 missing: "none",
             };
-            differences.push(Self::new("(component)", side(old), side(new), Some("the code of the policy")));
+            differences.push(Self::new(COMPONENT_KEY, side(old), side(new), Some("the code of the policy")));
         }
 
         let Some(new) = new else { return differences };

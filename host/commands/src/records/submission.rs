@@ -96,10 +96,7 @@ impl Submission {
                     "the validators refused the record {digest}: {}{charged}",
                     reason_of(receipt.certificate.as_ref())
                 ),
-                format!(
-                    "this verdict is final, and {} shows it. Submit a new record only if the signing policy allows it",
-                    self.get_command(&digest)
-                ),
+                "this verdict is final. Submit a new record only if the signing policy allows it",
             ),
             _ => Failure::new(
                 format!("the record {digest} is ordered, but the validators have not signed it yet{charged}"),
@@ -237,7 +234,8 @@ mod tests {
             let failure = check(WaitFor::Sealed, state).unwrap_err();
             assert!(failure.message.contains(&digest()) && failure.to_json()["state"] == state, "{failure}");
             let hint = failure.hint.unwrap();
-            assert!(hint.contains(&format!("`pingward record get {} --api b`", digest())), "{hint}");
+            let get = format!("`pingward record get {} --api b`", digest());
+            assert_eq!(hint.contains(&get), can_continue, "{hint}");
             assert_eq!(hint.contains(REPEAT), can_continue, "{hint}");
         }
     }

@@ -105,8 +105,10 @@ impl Join {
         if !self.no_run {
             return run::run_node(program, config, &self.logs, Options::default());
         }
+
+        let printed = print_files(&config, self.output);
         note(&format!("start it: {}", super::init::start_command(&file)));
-        print_files(&config, self.output)
+        printed
     }
 
     fn read_token(&self) -> Result<String, Failure> {

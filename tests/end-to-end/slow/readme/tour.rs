@@ -77,6 +77,7 @@ fn the_tour_of_the_readme_works() {
                     return test_support::skip("the tour's policy needs Rust's WebAssembly target; run .ci/install");
                 }
                 assert!(code == 0 || is_read(&command), "`{command}` ended with {code}:\n{printed}");
+                check_brevity(&command, &printed);
             }
             "output" => shell.expect_output(&command, &printed, &lines),
             "rust" => {
@@ -89,6 +90,19 @@ fn the_tour_of_the_readme_works() {
 
     // The last step must have ended all nodes.
     until("the end of the tour's nodes", || shell.run_ok("jobs -rp").lines().all(is_no_job).then_some(()));
+}
+
+/// A command that creates something names it first, and ends with its only next step.
+fn check_brevity(command: &str, printed: &str) {
+    let result = match command {
+        _ if command.starts_with("pingward init") => "config ",
+        _ if command.starts_with("pingward policy new") => "project ",
+        _ => return,
+    };
+
+    let steps: Vec<&str> = printed.lines().filter(|line| line.contains(": pingward ")).collect();
+    assert!(printed.starts_with(result), "`{command}` does not lead with its result:\n{printed}");
+    assert_eq!(steps, Vec::from_iter(printed.lines().last()), "`{command}` has several next steps:\n{printed}");
 }
 
 /// The shell also prints notices about the jobs that have ended.

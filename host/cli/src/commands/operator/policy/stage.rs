@@ -7,13 +7,15 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json};
+use api::view::{
+    COMPONENT_KEY, Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json,
+};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
-use commands::options::values::{require_round_slot, slot};
+use commands::options::values::slot;
 use commands::text::{field, note, pairs, pluralize, sentences, short};
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
@@ -100,11 +102,19 @@ impl Stage {
         let file = self.file.as_deref().map(build_if_project).transpose()?;
         let component = file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
-        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
 
-        if config.as_ref().is_some_and(|config| config != DEFAULT_CONFIG) {
-            note(&publicity_note(self.slot));
+        // A command that fails may have staged the policy too.
+        let publicity = config.as_ref().filter(|config| *config != DEFAULT_CONFIG).map(|_| publicity_note(self.slot));
+        let result = Box::pin(self.stage(api, component, config)).await;
+        if let Some(publicity) = publicity {
+            note(&publicity);
         }
+        result
+    }
+
+    /// The active policy supplies a missing component, and usually a missing config.
+    async fn stage(self, api: ApiClient, component: Option<Vec<u8>>, config: Option<String>) -> Result<(), Failure> {
+        let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
         let config = match (config, &component) {
             (None, Some(component)) => config_for(&api, self.slot, component).await?,
             (None, None) => canonical_config(&active_policy(&api, self.slot).await?.config)?,
@@ -283,22 +293,34 @@ fn next_steps(answer: &StagedView, options: &str) -> String {
     } else {
         String::new()
     };
-    let shadow = match answer.slot.parse::<Slot>().map(require_round_slot) {
-        Ok(Ok(())) => format!("to try it first: pingward policy shadow {digits}{options}\n"),
-        Ok(Err(_)) | Err(_) => String::new(),
-    };
 
-    format!("{approve}{shadow}next: pingward policy activate {digits}{options}\n")
+    format!("{approve}next: pingward policy activate {digits}{options}\n")
 }
 
 /// What differs from the active policy; empty if nothing does, or if the super is too old to say.
 fn changes_text(diff: &[Difference]) -> String {
-    let shown: Vec<Difference> = diff.iter().filter(|difference| !is_obsolete_key(difference)).cloned().collect();
+    let shown: Vec<Difference> =
+        diff.iter().filter(|difference| !is_obsolete_key(difference)).map(without_needless_hashes).collect();
     if shown.is_empty() {
         String::new()
     } else {
         sentences(&format!("compared with the active policy:{}", diff_lines(&shown)))
     }
+}
+
+/// The hashes of two components are needed only if their names and versions are equal.
+fn without_needless_hashes(difference: &Difference) -> Difference {
+    match (name_and_version(&difference.old), name_and_version(&difference.new)) {
+        (Some(old), Some(new)) if difference.key == COMPONENT_KEY && old != new => {
+            Difference { text: format!("{COMPONENT_KEY}: {old} → {new}"), ..difference.clone() }
+        }
+        _ => difference.clone(),
+    }
+}
+
+/// The part before the hash, in a text such as `reward-flat 0.1.0 [ca978112]`.
+fn name_and_version(component: &Value) -> Option<&str> {
+    Some(component.as_str()?.rsplit_once(" [")?.0)
 }
 
 /// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.

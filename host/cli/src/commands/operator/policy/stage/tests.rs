@@ -28,12 +28,34 @@ pub fn policy(digest: &str, state: &'static str) -> PolicyView {
 }
 
 #[test]
-fn only_a_policy_with_memory_mentions_it_and_a_check_has_no_shadow() {
-    let mentions = |slot: &'static str| {
+fn staging_offers_one_next_step() {
+    for slot in ["reward", "ban", "signing", "check"] {
         let text = whole_text(&StagedView { slot: slot.into(), ..StagedView::default() });
-        ["memory", "shadow", "activate"].map(|word| text.contains(word))
-    };
-    assert_eq!((mentions("ban"), mentions("check")), ([false, true, true], [false, false, true]));
+        assert_eq!(text.matches("pingward ").count(), 1, "{text}");
+        assert!(text.contains("next: pingward policy activate"), "{text}");
+    }
+}
+
+#[test]
+fn components_have_hashes_only_if_nothing_else_tells_them_apart() {
+    for (new, expected) in [
+        ("second 1 [3e23e816]", "(component): first 1 → second 1"),
+        ("first 1 [3e23e816]", "(component): first 1 [ca978112] → first 1 [3e23e816]"),
+    ] {
+        let difference = Difference {
+            key: COMPONENT_KEY.into(),
+            old: "first 1 [ca978112]".into(),
+            new: new.into(),
+            text: format!("(component): first 1 [ca978112] → {new}"),
+            meaning: None,
+        };
+        assert_eq!(changes_text(&[difference]), format!("compared with the active policy:\n  {expected}\n"));
+    }
+}
+
+#[test]
+fn only_a_policy_with_memory_mentions_it() {
+    assert!(!whole_text(&StagedView::default()).contains("memory"));
     let with_memory = StagedView { incoming_memory: Some("empty".into()), ..StagedView::default() };
     assert!(whole_text(&with_memory).contains("if it is activated now, its memory starts empty"));
 }
