@@ -17,12 +17,12 @@ unsafe extern "C" {
     fn mi_option_set_default(option: c_int, value: c_long);
 }
 
-/// Returns free pages to the system after 400 ms. With a shorter delay, each batch of large records gets its pages from
-/// the system again, which takes a fifth of its time. The default of a second gains no more, and needs more memory.
+/// Returns free pages to the system after 10 ms. Without a delay, each burst of requests would get its pages from the
+/// system again. With the default of a second, a super needs more memory, and that grows faster in `bench soak`.
 /// Call it before any other thread starts.
 pub fn return_free_pages_soon() {
     // SAFETY: The signature is that of `mimalloc.h`, and no other thread reads the options yet.
-    unsafe { mi_option_set_default(PURGE_DELAY, 400) }
+    unsafe { mi_option_set_default(PURGE_DELAY, 10) }
 }
 
 #[cfg(test)]
