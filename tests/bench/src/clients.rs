@@ -7,6 +7,7 @@ use kernel::base::random::Random;
 use tokio::task::JoinSet;
 
 use crate::figures::Samples;
+use crate::process::Usage;
 
 /// The result of a measurement.
 #[derive(Clone, Debug, Default)]
@@ -14,6 +15,8 @@ pub(crate) struct Throughput {
     pub(crate) per_second: f64,
     /// The duration of each request.
     pub(crate) times: Samples,
+    /// The cores that this process used meanwhile. Servers in other processes lack them.
+    pub(crate) client_cores: f64,
 }
 
 /// Incompressible bytes for the request with this number.
@@ -35,6 +38,7 @@ pub(crate) async fn run_clients<F>(
 where
     F: Future<Output = Result<()>> + Send,
 {
+    let used_before = Usage::of(std::process::id())?.cpu_seconds();
     let (began, mut tasks) = (Instant::now(), JoinSet::new());
     for client in 0..clients {
         let request = request.clone();
@@ -49,7 +53,10 @@ where
         });
     }
     let all = tasks.join_all().await.into_iter().collect::<Result<Vec<_>>>()?.concat();
-    let mut result = Throughput { per_second: all.len() as f64 / began.elapsed().as_secs_f64(), ..Default::default() };
+
+    let seconds = began.elapsed().as_secs_f64();
+    let client_cores = (Usage::of(std::process::id())?.cpu_seconds() - used_before) / seconds;
+    let mut result = Throughput { per_second: all.len() as f64 / seconds, client_cores, times: Samples::default() };
     all.into_iter().for_each(|time| result.times.push(time));
     Ok(result)
 }

@@ -81,6 +81,7 @@ async fn measure(options: &Options, processes: &ApiGroup) -> Result<bool> {
         if let Some(peer) = print_median("etcd", peer) {
             let (ratio, latency) = (network.per_second / peer.per_second, network.times.ms(50) / peer.times.ms(50));
             println!("  over the network, against etcd: {ratio:.2} x the commands, {latency:.2} x the median latency");
+            println!("  our clients use {:.2} cores, and those of etcd {:.2}", network.client_cores, peer.client_cores);
             if let 64 | 512 = clients {
                 let (api_target, log_target) = if clients == 64 { (1.2, 1.5) } else { (0.9, 2.0) };
                 let log_ratio = leader.per_second / peer.per_second;

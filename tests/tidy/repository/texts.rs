@@ -157,6 +157,30 @@ fn the_architecture_names_existing_files() {
 }
 
 #[test]
+fn the_chart_requests_the_memory_that_the_benchmark_and_the_manual_state() {
+    let manual = read(&root().join("host/docs/reference/performance.md"));
+    let benchmark = read(&root().join("tests/bench/src/flood/roles.rs"));
+    let chart = read(&root().join("host/deploy/kubernetes/chart/values.yaml"));
+
+    for role in ["super", "validator", "follower"] {
+        let stated = number_after(&manual, &format!("\n| {role} | ")).0;
+        assert_eq!(number_after(&benchmark, &format!("const {}_MIB: f64 = ", role.to_uppercase())).0, stated);
+
+        let (_, section) = chart.split_once(&format!("\n{role}s:\n")).unwrap();
+        let (amount, unit) = number_after(section, ", memory: ");
+        let requested = if unit.starts_with("Gi") { amount * 1_024 } else { amount };
+        assert!(requested >= stated, "the chart requests {requested} MiB for a {role}, which needs {stated}");
+    }
+}
+
+/// The number that follows the first occurrence of `before`, and the text after it.
+fn number_after<'a>(text: &'a str, before: &str) -> (u32, &'a str) {
+    let (_, rest) = text.split_once(before).unwrap_or_else(|| panic!("`{before}` is missing"));
+    let (number, rest) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit()).unwrap());
+    (number.parse().unwrap(), rest)
+}
+
+#[test]
 fn there_are_no_unfinished_parts_or_skipped_tests() {
     let words =
         [concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("todo", "!("), concat!("#[ig", "nore")];

@@ -36,10 +36,11 @@ supers:
     size: 10Gi
     # Empty = the default class.
     className: ""
-  # With more than 20,000 followers, set `config.listen.max_followers`, and request 25 KiB of memory for each.
+  # The requests of all roles cover a flood of reads: see "Memory" in the manual's page "Performance".
+  # With more than 20,000 followers, set `config.listen.max_followers`, and add 25 KiB of memory for each.
   # Set no CPU limit: a throttled super is late, which makes rounds suspect.
   resources:
-    requests: {cpu: 250m, memory: 512Mi}
+    requests: {cpu: 250m, memory: 1Gi}
   # Whether the pods run on different machines: `preferred`, `required` or `none`.
   antiAffinity: preferred
   # Pause between two pods of a rolling restart. Followers reconnect in this time, and a changed config arrives.
@@ -67,7 +68,7 @@ validators:
     size: 10Gi
     className: ""
   resources:
-    requests: {cpu: 100m, memory: 256Mi}
+    requests: {cpu: 100m, memory: 384Mi}
   antiAffinity: preferred
   minReadySeconds: 10
   updateStrategy: RollingUpdate
@@ -92,7 +93,7 @@ followers:
     size: 2Gi
     className: ""
   resources:
-    requests: {cpu: 20m, memory: 64Mi}
+    requests: {cpu: 20m, memory: 384Mi}
   antiAffinity: preferred
   minReadySeconds: 0
   updateStrategy: RollingUpdate

@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.15.0
   annotations:
-    checksum/pod: "afbd349b51aaf436544eedb03b512c2e98da939a5b36a45b144231e8f1e7a667"
+    checksum/pod: "87702a2e7c559357c1f789a422b03aef53c26050a2bc661dd6073747f39ae85d"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
@@ -169,7 +169,7 @@ spec:
         resources:
           requests:
             cpu: 250m
-            memory: 512Mi
+            memory: 1Gi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
