@@ -1,9 +1,32 @@
 //! Steps that several changes by operators share.
 
-use api::view::Difference;
+use api::view::{COMPONENT_KEY, Difference};
 use commands::text::field;
+use serde_json::Value;
 
 /// The values that change, one in each line, to follow a message that has no line break yet.
 pub fn diff_lines(diff: &[Difference]) -> String {
-    diff.iter().map(|difference| format!("\n  {}", field(&difference.text))).collect()
+    let has_other_component = diff.iter().any(|difference| difference.key == COMPONENT_KEY);
+    let shown = diff.iter().filter(|difference| !(has_other_component && is_obsolete_key(difference)));
+    shown.map(|difference| format!("\n  {}", field(&without_needless_hashes(difference)))).collect()
+}
+
+/// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.
+fn is_obsolete_key(difference: &Difference) -> bool {
+    difference.key != COMPONENT_KEY && difference.new.is_null() && difference.text.contains(" → none")
+}
+
+/// The hashes of two components are needed only if their names and versions are equal.
+fn without_needless_hashes(difference: &Difference) -> String {
+    match (name_and_version(&difference.old), name_and_version(&difference.new)) {
+        (Some(old), Some(new)) if difference.key == COMPONENT_KEY && old != new => {
+            format!("{COMPONENT_KEY}: {old} → {new}")
+        }
+        _ => difference.text.clone(),
+    }
+}
+
+/// The part before the hash, in a text such as `reward-flat 0.1.0 [ca978112]`.
+fn name_and_version(component: &Value) -> Option<&str> {
+    Some(component.as_str()?.rsplit_once(" [")?.0)
 }

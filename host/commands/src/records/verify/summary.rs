@@ -9,7 +9,7 @@ use kernel::records::set_limits::SetId;
 use serde_json::Value;
 
 use super::reliance::Reliance;
-use crate::records::record::{reason_of, signers};
+use crate::records::record::{reason_of, signers, signers_label};
 use crate::records::saved::file::SavedRecord;
 use crate::records::saved::ranges::{sequences_text, span};
 use crate::text::{pluralize, time};
@@ -175,7 +175,8 @@ fn record_lines(record: &RecordView, seen: Option<String>) -> Vec<String> {
         None => format!("it proves no time: {NO_TIME} it"),
     });
 
-    lines.extend(certificate.signatures.iter().map(|signature| format!("signed by {}", signature.validator)));
+    let label = signers_label(&record.state);
+    lines.extend(certificate.signatures.iter().map(|signature| format!("{label} {}", signature.validator)));
     if record.body.is_none() {
         lines.push("without the body, it proves the refusal of this digest, but not the author".into());
     }

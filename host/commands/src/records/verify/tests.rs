@@ -239,6 +239,13 @@ fn a_record_proves_by_when_a_quorum_had_seen_it_unless_it_is_older() {
 }
 
 #[test]
+fn a_verified_refusal_is_not_called_signed() {
+    let (record, _) = sample(Verdict::Refused("too long".into()));
+    let text = records_text(&[record], &[None]);
+    assert!(text.contains("refused by") && !text.contains("signed"), "{text}");
+}
+
+#[test]
 fn only_a_refused_record_is_valid_without_its_body() {
     for (verdict, is_valid) in [(Verdict::Refused("too long".into()), true), (Verdict::Signed, false)] {
         let (record, keys) = sample(verdict);

@@ -88,7 +88,7 @@ pub struct ActivationOptions {
 pub struct Activation {
     pub answer: Value,
     pub summary: String,
-    /// The differences and the approvers, which `stage` shows too.
+    /// The differences and the approvers. `stage` has its own text for them.
     details: String,
 }
 

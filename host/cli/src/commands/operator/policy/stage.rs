@@ -7,9 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
-use api::view::{
-    COMPONENT_KEY, Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json,
-};
+use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -173,7 +171,7 @@ impl Stage {
     async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
         let staged = decode::<StagedView>(&answer)?;
         let output = self.connection.output;
-        let is_shown_first = self.wait || !staged.warnings.is_empty() || !staged.notes.is_empty();
+        let is_shown_first = self.wait || !staged.warnings.is_empty();
         if !self.activate {
             output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
         } else if is_shown_first {
@@ -299,33 +297,11 @@ fn next_steps(answer: &StagedView, options: &str) -> String {
 
 /// What differs from the active policy; empty if nothing does, or if the super is too old to say.
 fn changes_text(diff: &[Difference]) -> String {
-    let shown: Vec<Difference> =
-        diff.iter().filter(|difference| !is_obsolete_key(difference)).map(without_needless_hashes).collect();
-    if shown.is_empty() {
+    if diff.is_empty() {
         String::new()
     } else {
-        sentences(&format!("compared with the active policy:{}", diff_lines(&shown)))
+        sentences(&format!("compared with the active policy:{}", diff_lines(diff)))
     }
-}
-
-/// The hashes of two components are needed only if their names and versions are equal.
-fn without_needless_hashes(difference: &Difference) -> Difference {
-    match (name_and_version(&difference.old), name_and_version(&difference.new)) {
-        (Some(old), Some(new)) if difference.key == COMPONENT_KEY && old != new => {
-            Difference { text: format!("{COMPONENT_KEY}: {old} → {new}"), ..difference.clone() }
-        }
-        _ => difference.clone(),
-    }
-}
-
-/// The part before the hash, in a text such as `reward-flat 0.1.0 [ca978112]`.
-fn name_and_version(component: &Value) -> Option<&str> {
-    Some(component.as_str()?.rsplit_once(" [")?.0)
-}
-
-/// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.
-fn is_obsolete_key(difference: &Difference) -> bool {
-    difference.new.is_null() && difference.text.contains(" → none")
 }
 
 fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_given: bool) -> String {

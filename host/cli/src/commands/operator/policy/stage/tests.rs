@@ -1,4 +1,4 @@
-use api::view::{PolicyView, RemovedView, ReplicaView};
+use api::view::{COMPONENT_KEY, PolicyView, RemovedView, ReplicaView};
 
 use super::*;
 use crate::commands::operator::policy::approve::tests::approvals;
@@ -145,10 +145,11 @@ fn the_options_of_an_activation_need_activate() {
 #[test]
 fn an_activation_is_followed_by_the_changes_without_the_digest_or_obsolete_keys() {
     let diff = vec![
+        Difference { key: COMPONENT_KEY.into(), text: "(component): a → b".into(), ..Difference::default() },
         Difference { text: "json: false → none".into(), ..Difference::default() },
         Difference { text: "ban: 40 → default".into(), ..Difference::default() },
         Difference { text: "warn: none → 1".into(), new: Value::from(1), ..Difference::default() },
     ];
     let text = activated_text(&StagedView { digest: "sha256:bb".into(), diff, ..StagedView::default() });
-    assert_eq!(text, "compared with the active policy:\n  ban: 40 → default\n  warn: none → 1\n");
+    assert_eq!(text, "compared with the active policy:\n  (component): a → b\n  ban: 40 → default\n  warn: none → 1\n");
 }
