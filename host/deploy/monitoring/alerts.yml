@@ -826,7 +826,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A validator has less free space than a follower's [reserve](../records.md#limit-storage-and-traffic). Or its records grow, and the free space is under a tenth of their size."
+          summary: "A validator has less free space than a follower's [reserve](record-storage.md#which-records-a-node-keeps). Or its records grow, and the free space is under a tenth of their size."
           description: "Add space, or lower its `records.keep_bytes` and restart it."
       - alert: PingwardRecordsFewCopies
         expr: |-
