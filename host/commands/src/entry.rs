@@ -204,6 +204,12 @@ mod tests {
     }
 
     #[test]
+    fn a_wrong_word_is_blamed_instead_of_its_argument() {
+        let error = parse_line("nodes add https://mirror.example/").unwrap_err().to_string();
+        assert!(error.starts_with("error: unrecognized subcommand 'add'"), "{error}");
+    }
+
+    #[test]
     fn a_wrong_word_gets_one_tip() {
         for (line, tip) in [
             ("statsu", "did you mean `pingward status`?"),

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::Command;
 use clap::builder::StyledStr;
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use kernel::nearest;
 
 use crate::{help, renaming};
@@ -35,6 +35,7 @@ const USUAL_WORDS: &[(&[&str], &str)] = &[
         &["nodes add"],
         "`pingward nodes sync FILE` adds the URLs in a file, and `pingward token create` invites a node that runs pingward",
     ),
+    (&["record sign"], "`pingward record submit FILE` has the validators sign a file"),
     (&["invite"], "`pingward token create` invites a node"),
     (&["earnings --month"], "choose a month with `--from 2027-01 --to 2027-01`"),
 ];
@@ -69,10 +70,23 @@ pub(crate) fn add_tip(program: &Command, arguments: &[OsString], mut error: clap
     } else {
         error.get(ContextKind::InvalidArg).and_then(|option| usual_word(&path, &option.to_string()))
     };
+    if let (Some(word), Some(_), ErrorKind::ArgumentConflict) = (next, &tip, error.kind()) {
+        error = unknown_command(program, word, error);
+    }
     tips.extend(tip.map(|tip| StyledStr::from(renaming::hint(&tip))));
 
     if !tips.is_empty() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
+    }
+    error
+}
+
+/// In `nodes add URL`, clap takes the wrong word for the name of a node, and blames the URL.
+fn unknown_command(program: &Command, word: &str, mut conflict: clap::Error) -> clap::Error {
+    let mut error = clap::Error::new(ErrorKind::InvalidSubcommand).with_cmd(program);
+    error.insert(ContextKind::InvalidSubcommand, ContextValue::String(word.into()));
+    if let Some(usage) = conflict.remove(ContextKind::Usage) {
+        error.insert(ContextKind::Usage, usage);
     }
     error
 }

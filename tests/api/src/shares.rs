@@ -8,13 +8,14 @@ use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{ConnectInfo, Path};
 use axum::http::{Method, Request, StatusCode};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use futures_util::{FutureExt as _, StreamExt as _};
 use kernel::operator::names::OperatorRole;
 use net::listen::http::ConnectionCloser;
 use parking_lot::Mutex;
 use rest::access::Right;
 use rest::capacity::{Capacity, SMALL_BYTES, UNSENT_BYTES};
+use rest::compression::compress_ahead;
 use rest::serve::{self, RESPONSE_TIMEOUT};
 use rest::{App, Routes};
 use tokio_util::sync::CancellationToken;
@@ -193,6 +194,21 @@ async fn fixed_and_cached_answers_are_compressed_once() {
     for path in stored {
         assert_eq!(with_gzip(path).await.headers()["content-encoding"], "gzip", "{path}");
     }
+}
+
+#[tokio::test]
+async fn a_page_that_is_compressed_in_its_turn_waits_for_no_compression_afterwards() {
+    let rig = Rig::new().await;
+    let app = App { response_timeout: RESPONSE_TIMEOUT, ..rig.app.clone() };
+    let page = compress_ahead(&app, "a".repeat(LARGE_BYTES).into_response()).await.unwrap();
+
+    let page = Arc::new(Mutex::new(Some(page)));
+    let mut routes = Routes::default();
+    routes.add(Method::GET, "/page", Right::Public, async move || page.lock().take().unwrap());
+
+    let _compression = app.capacity.compression.take_all();
+    let response = send(&serve::router(routes, &app), from(1, "/page").header("accept-encoding", "gzip")).await;
+    assert_eq!(response.headers()["content-encoding"], "gzip");
 }
 
 /// Callers share a read of the leader's log. It must not run on the threads of the request that came first.

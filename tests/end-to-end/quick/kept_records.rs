@@ -221,6 +221,8 @@ fn every_node_tells_unknown_unreachable_and_deleted_records_apart() {
         wait_for_answer(node, (&old, "old"), 200, None);
         wait_for_answer(node, (&Digest::of(b"none").to_string(), "none"), 404, None);
     }
+    let found = get(&light.api, "/v1/records?after=1&from=2020-01-01");
+    assert!(found["waiting"].is_null(), "a node that stores nothing waits for no record: {found}");
 
     archive_process.kill();
     for node in [&small, &light] {

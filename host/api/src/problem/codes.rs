@@ -83,7 +83,7 @@ codes! {
     Busy "busy" 503 "this node is busy",
         "the node is processing its maximum number of requests", "retry in a few seconds";
     TooManyStreams "too_many_streams" 503 "too many clients read the event stream",
-        "this node is serving its maximum number of event streams",
+        "this node is serving its maximum number of streams of this kind",
         "close a stream, or use another node; if this is the address of a proxy, add it to rest.trusted_proxies";
     OutcomeUnknown "outcome_unknown" 504 "the request timed out; its outcome is unknown",
         "the request was accepted, but no result arrived in time: it may have been applied or not",

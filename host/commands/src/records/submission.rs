@@ -96,7 +96,7 @@ impl Submission {
                     "the validators refused the record {digest}: {}{charged}",
                     reason_of(receipt.certificate.as_ref())
                 ),
-                "this verdict is final. Submit a new record only if the signing policy allows it",
+                format!("this verdict is final, and {} shows it", self.get_command(&digest)),
             ),
             _ => Failure::new(
                 format!("the record {digest} is ordered, but the validators have not signed it yet{charged}"),
@@ -110,8 +110,8 @@ impl Submission {
     /// Adds the digest and the next steps to the failure of a request.
     fn explain(&self, mut failure: Failure) -> Failure {
         let digest = self.digest.map(|digest| digest.to_string());
-        let is_never_accepted = is_bad_request(&failure)
-            || matches!(failure.known_code(), Some(Code::AskANode | Code::SignIt | Code::BodyTooLarge));
+        let is_never_accepted =
+            is_bad_request(&failure) || matches!(failure.known_code(), Some(Code::SignIt | Code::BodyTooLarge));
         let next_steps = self.next_steps(digest.as_deref());
 
         failure.hint = match (&digest, failure.hint.take()) {
@@ -119,6 +119,9 @@ impl Submission {
                 "it is too late to send this record. Submit a new one, unless {} finds this one",
                 self.get_command(digest)
             )),
+            _ if failure.has_code(Code::AskANode) => {
+                Some("name a follower or a validator instead of a super, with --config FILE or --api URL".into())
+            }
             _ if is_outcome_unknown(&failure) => Some(format!("the record may have been accepted. {next_steps}")),
             // No attempt has created a record, so the corrected command makes no duplicate.
             (_, hint) if is_never_accepted => hint,
@@ -234,8 +237,7 @@ mod tests {
             let failure = check(WaitFor::Sealed, state).unwrap_err();
             assert!(failure.message.contains(&digest()) && failure.to_json()["state"] == state, "{failure}");
             let hint = failure.hint.unwrap();
-            let get = format!("`pingward record get {} --api b`", digest());
-            assert_eq!(hint.contains(&get), can_continue, "{hint}");
+            assert!(hint.contains(&format!("`pingward record get {} --api b`", digest())), "{hint}");
             assert_eq!(hint.contains(REPEAT), can_continue, "{hint}");
         }
     }
@@ -253,6 +255,7 @@ mod tests {
             (Code::BadToken, REPEAT),
             (Code::Expired, "unless `pingward record get sha256:"),
             (Code::SignIt, "the node's hint"),
+            (Code::AskANode, "--config FILE or --api URL"),
         ] {
             let failure = Failure::new("failed", "the node's hint").with_code(code).with("status", code.row().status);
             let failure = submission(WaitFor::Sealed).check(Err(failure)).unwrap_err();

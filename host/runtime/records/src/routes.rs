@@ -9,7 +9,7 @@ use api::problem::{Code, Problem};
 use api::view::{CertificateView, Submitted, header_text, signature_text};
 use axum::Json;
 use axum::extract::{Request, State};
-use axum::http::header::CONTENT_ENCODING;
+use axum::http::header::{CONTENT_ENCODING, TRANSFER_ENCODING};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::limits::RECORD_BODY;
@@ -202,12 +202,16 @@ pub async fn submit(
 
 /// A record is permanent, so compressed bytes must not become one by mistake.
 fn reject_encoding(headers: &HeaderMap) -> Result<(), Problem> {
-    let mut codings =
-        headers.get_all(CONTENT_ENCODING).iter().flat_map(|list| list.as_bytes().split(|byte| *byte == b','));
-    if codings.all(|coding| coding.trim_ascii().is_empty() || coding.trim_ascii().eq_ignore_ascii_case(b"identity")) {
-        return Ok(());
+    for (name, harmless) in [(CONTENT_ENCODING, "identity"), (TRANSFER_ENCODING, "chunked")] {
+        let lists = headers.get_all(&name).iter().map(|list| String::from_utf8_lossy(list.as_bytes()));
+        for list in lists {
+            if list.split(',').map(str::trim).any(|coding| !coding.is_empty() && !coding.eq_ignore_ascii_case(harmless))
+            {
+                return Err(Problem::new(Code::BodyEncoded, format!("the header {name} may only be `{harmless}`")));
+            }
+        }
     }
-    Err(Problem::of(Code::BodyEncoded))
+    Ok(())
 }
 
 async fn submit_record(part: &RecordsPart, app: &App, record: Record) -> Result<OrderedRecord, Problem> {
@@ -307,5 +311,18 @@ async fn wait_until_sealed(
         found = stored => found.map(Some),
         found = fetched => Ok(Some(found)),
         () = sleep_until(deadline) => Ok(None),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_framing_may_differ_from_the_bytes_of_a_record() {
+        for (coding, is_accepted) in [("chunked", true), ("gzip, chunked", false)] {
+            let headers = HeaderMap::from_iter([(TRANSFER_ENCODING, coding.parse().unwrap())]);
+            assert_eq!(reject_encoding(&headers).is_ok(), is_accepted, "{coding}");
+        }
     }
 }

@@ -9,10 +9,12 @@ use std::sync::{Arc, OnceLock};
 use api::problem::{Code, Problem};
 use axum::body::Bytes;
 use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::Response;
 use flate2::Compression;
 use flate2::bufread::GzEncoder;
 
 use crate::App;
+use crate::capacity::SMALL_BYTES;
 
 /// Smaller responses fit into one packet, so compression would gain nothing.
 pub(crate) const MIN_BYTES: usize = 1_024;
@@ -43,6 +45,22 @@ impl CompressedOnce {
             compressed => compressed?.map(Some),
         }
     }
+}
+
+/// Compresses a large text while its handler still has its turn. The response carries the result until it is sent.
+///
+/// # Errors
+/// `internal` if the body cannot be read or compressed.
+pub async fn compress_ahead(app: &App, response: Response) -> Result<Response, Problem> {
+    let (mut head, body) = response.into_parts();
+    let text = axum::body::to_bytes(body, usize::MAX).await.map_err(|_| Problem::of(Code::Internal))?;
+
+    if text.len() > SMALL_BYTES {
+        let compressed = CompressedOnce::default();
+        head.extensions.insert(compressed.clone());
+        compressed.get(app, text.clone()).await?;
+    }
+    Ok(Response::from_parts(head, text.into()))
 }
 
 /// The fastest level saves nearly as much as the best one.

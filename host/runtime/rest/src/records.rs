@@ -12,6 +12,7 @@ use api::view::{RecordView, RecordsPage};
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
+use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
 use kernel::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix, NodeId};
@@ -21,6 +22,7 @@ use utoipa::IntoParams;
 
 use crate::access::OnlyAbout;
 use crate::capacity::{Reservation, blocking};
+use crate::compression::{accepts_gzip, compress_ahead};
 use crate::input::{QueryParams, ReadLevel};
 use crate::paging::{self, Cursor, HISTORY_PAGE};
 use crate::short_ids::single;
@@ -184,6 +186,7 @@ pub async fn list(
     State(app): State<App>,
     OnlyAbout(reader): OnlyAbout,
     QueryParams(query): QueryParams<RecordsQuery>,
+    headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let RecordsQuery { limit, after, before, read: _, cluster, author, from, to, body } = query;
     let unreadable = |text: &str| Problem::new(Code::BadQuery, format!("cluster: `{text}` is not `id#genesis`"));
@@ -205,7 +208,9 @@ pub async fn list(
     let mut reservation = Reservation::new(Arc::clone(&app.capacity), app.capacity_timeout());
     let page = app.context.part.records()?.page(request, &mut reservation).await?;
     // Encoding megabytes would delay the node's other tasks, such as its answer to a ping.
-    blocking(move || Json(page).into_response()).await
+    let response = blocking(move || Json(page).into_response()).await?;
+    // Compression is slower than reading. After the turn, the pages of a burst would queue up for it, and be refused.
+    if accepts_gzip(&headers) { compress_ahead(&app, response).await } else { Ok(response) }
 }
 
 /// The author to search for. `reader` is the key of a client that may read only its own records.

@@ -266,7 +266,7 @@ where
     // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
     let ping_timeout = if peer.is_proxy() { UNREAD_TIMEOUT } else { LONGEST_STALL };
     let calls = OpenCalls::default();
-    // A proxy's connection never gives way, because it carries the calls of many clients.
+    // A proxy's connection is never displaced, because it carries the calls of many clients.
     let must_close = if peer.is_proxy() { CancellationToken::new() } else { peer.must_close.clone() };
     let service = service_fn(move |request: Request<Incoming>| {
         let Some(place) = calls.admit(&peer.gate, peer.address.ip(), &must_close) else {

@@ -15,7 +15,7 @@ use store::StoreError;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::sync::RecordSync;
+use crate::sync::{RecordSync, SyncMode};
 
 /// Maximum wait of a list.
 const MAX_WAIT: Duration = Duration::from_secs(2);
@@ -66,7 +66,8 @@ fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64
 
     // To a client, a record that this node has yet to fetch is like one that is not sealed yet.
     let holes = RecordSet::of(genesis, 1..=last.min(newest)).without(&sealed);
-    let absent = holes.clone().union(&inventory.missing.within(genesis));
+    let is_fetching = sync.mode() != SyncMode::OnRequest;
+    let absent = if is_fetching { holes.clone().union(&inventory.missing.within(genesis)) } else { holes.clone() };
     let reach = Reach { last, waiting: absent.ranges().next().map(|(_, range)| *range.start()) };
 
     let Some((_, hole)) = holes.ranges().next_back() else { return Ok((reach, None)) };

@@ -202,11 +202,12 @@ impl Stage {
 
         let digest = staged.digest.clone();
         let activation = activation.inspect_err(explain).map_err(|failure| failure.with("digest", digest))?;
+        let has_changed = !activation.answer.get("round").is_some_and(Value::is_null);
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
             all.extend(more);
         }
         output.print(&answer, |_| sentences(&activation.summary))?;
-        if is_shown_first { Ok(()) } else { output.explain(&activated_text(&staged)) }
+        if has_changed && !is_shown_first { output.explain(&activated_text(&staged)) } else { Ok(()) }
     }
 }
 
