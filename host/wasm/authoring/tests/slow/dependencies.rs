@@ -15,7 +15,8 @@ pub extern "C" fn __wbindgen_describe_date() { unsafe { __wbindgen_describe(1) }
 
 fn add_crate(dir: &Path, name: &str, manifest: &str, source: &str) {
     fs::create_dir_all(dir.join(name).join("src")).unwrap();
-    let package = format!("[package]\nname = \"{name}\"\nversion = \"0.2.0\"\nedition = \"2021\"\n");
+    // The compiler refuses a crate named wasm-bindgen before 0.2.88.
+    let package = format!("[package]\nname = \"{name}\"\nversion = \"0.2.100\"\nedition = \"2021\"\n");
     fs::write(dir.join(name).join("Cargo.toml"), package + manifest).unwrap();
     fs::write(dir.join(name).join("src/lib.rs"), source).unwrap();
 }
@@ -37,8 +38,8 @@ fn project_with(folder: &Path, dependency: &str) -> PathBuf {
 }
 
 fn build_project(dir: &Path) -> Result<(), BuildError> {
-    let target_dir = Some(Path::new(env!("CARGO_TARGET_TMPDIR")).join("dependencies"));
-    build(dir, None, &BuildOptions { target_dir, locked: false }).map(drop)
+    // The projects have one name, so in a shared folder one could get the other's module.
+    build(dir, None, &BuildOptions { target_dir: Some(dir.join("target")), locked: false }).map(drop)
 }
 
 /// The cause, and the indented lines of the cure.
