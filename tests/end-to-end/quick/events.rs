@@ -42,7 +42,7 @@ fn the_commands_for_events_work_without_a_free_stream() {
     let watcher = start(&["notify", "watch", &mine.name, "--audience", "people"]);
     let events = start(&["events", "--follow", "--kinds", "settings"]);
     watcher.wait_for_line("its start", |line| line.contains("watching"));
-    events.wait_for_line("the refusal", |line| line.contains("maximum number of event streams"));
+    events.wait_for_line("the refusal", |line| line.contains("maximum number of streams"));
 
     site.run_ok(&["cluster", "set", "guardrails.points_member", "900"]);
     kill_until_missed(&site.api, &mine, follower);
