@@ -82,7 +82,7 @@ codes! {
         "the body has stalled, or has arrived at less than 8 kbit/s", "send the request again; on a slow line, send fewer requests at once";
     Busy "busy" 503 "this node is busy",
         "the node is processing its maximum number of requests", "retry in a few seconds";
-    TooManyStreams "too_many_streams" 503 "too many clients read the event stream",
+    TooManyStreams "too_many_streams" 503 "too many clients read this stream",
         "this node is serving its maximum number of streams of this kind",
         "close a stream, or use another node; if this is the address of a proxy, add it to rest.trusted_proxies";
     OutcomeUnknown "outcome_unknown" 504 "the request timed out; its outcome is unknown",
