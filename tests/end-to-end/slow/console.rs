@@ -2,6 +2,7 @@
 
 mod access;
 mod checks;
+mod conflicts;
 mod decisions;
 mod history;
 mod owners;

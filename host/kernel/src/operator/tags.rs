@@ -4,7 +4,8 @@
 //! applies only if the part still has that tag. `apply` checks this, so no other change can happen in between.
 //!
 //! Tags cover only data that operators change: settings, policies, validators, and the class and labels of a member.
-//! Strikes and points change in every round, so a tag that covered them would soon be outdated.
+//! Strikes and points change in every round, so a tag that covered them would soon be outdated. A few rounds do
+//! change the tag of the policies, because they write the row of a slot: for example at a fault, and after a switch.
 
 use alloc::vec::Vec;
 

@@ -141,8 +141,9 @@ impl Tab {
     #[track_caller]
     pub fn assert_no_problems(&mut self, expected: &[&str]) {
         let mut problems = self.problems();
-        // On a loaded machine, a node may answer `busy`. The page then repeats its read.
-        problems.retain(|problem| !expected.iter().chain(&["status of 503"]).any(|text| problem.contains(text)));
+        // The page repeats a read that a loaded node answers with `busy`, and a switch whose tag a round has changed.
+        let repeated = ["status of 503", "status of 412"];
+        problems.retain(|problem| !expected.iter().chain(&repeated).any(|text| problem.contains(text)));
         assert!(problems.is_empty(), "{problems:#?}");
         self.0.events.clear();
     }

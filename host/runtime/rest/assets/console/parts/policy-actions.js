@@ -16,6 +16,8 @@ import { Table } from "./table.js";
 const MAX_COMPONENT_BYTES = 32 << 20;
 /** Longer than the node waits for its compiler. */
 const COMPILE_TIMEOUT_MS = 1_260_000;
+/** A repeat fails only if the tag changes again between a read and the next request. */
+const SWITCH_ATTEMPTS = 10;
 const NO_CHANGE = "Its component and its values are those of the active policy.";
 const EMPTY_SLOT = {
   active: null,
@@ -80,19 +82,29 @@ function Switch({ slot, policy }) {
     ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : SIGNING_DRY_RUN}`;
 }
 
+/** The policies of a slot on which the effect of an activation or a rollback depends. */
+function digestsOf(policies, slot) {
+  const { active, previous, scheduled } = slotOf(policies, slot);
+  return [active, previous, scheduled].map((part) => part?.digest).join();
+}
+
 /**
- * Reads a slot for a preview. With the result of `readTag`, a change fails if the slot has other policies by then.
- * The first tag alone would be too strict: it changes with each fault, so it would block the rollback of a faulty policy.
+ * Sends an activation or a rollback, which fails if the slot has other policies than in the read `previewed`.
+ * The tag alone is too strict: any round can change it, for example with a fault of the policy that is to be rolled
+ * back. So the request is repeated with the current tag while the slot has the same policies.
  */
-async function readSlot(slot) {
-  const first = await getTagged("v1/policies");
-  const digests = ({ data }) =>
-    ["active", "previous", "scheduled"].map((part) => slotOf(data, slot)[part]?.digest).join();
-  async function readTag() {
-    const latest = await getTagged("v1/policies");
-    return digests(latest) === digests(first) ? latest.tag : first.tag;
+async function sendSwitch(slot, verb, body, { key, previewed }) {
+  let { tag } = previewed;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await send("POST", `v1/policies/${slot}/${verb}`, body, { key, tag });
+    } catch (error) {
+      if (error.code !== "changed" || attempt === SWITCH_ATTEMPTS) throw error;
+      const latest = await getTagged("v1/policies");
+      if (digestsOf(latest.data, slot) !== digestsOf(previewed.data, slot)) throw error;
+      tag = latest.tag;
+    }
   }
-  return { view: slotOf(first.data, slot), readTag };
 }
 
 function checkJson(config) {
@@ -161,7 +173,8 @@ export const activate = (slot, candidate) => ({
   title: `Activate ${policyName(candidate)}`,
   needs: "admin",
   async preview() {
-    const { view, readTag } = await readSlot(slot);
+    const previewed = await getTagged("v1/policies");
+    const view = slotOf(previewed.data, slot);
     const stored = [...view.staged, view.shadow, view.previous, view.scheduled?.policy, view.active];
     const policy = stored.find((one) => one?.digest === candidate.digest);
     if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
@@ -169,12 +182,7 @@ export const activate = (slot, candidate) => ({
       effect: html`<p>${view.active ? `It replaces ${policyName(view.active)}` : "It becomes active"} for all nodes, after the notice period.${describeHandover(policy)}</p>
         <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
-        const from = await send(
-          "POST",
-          `v1/policies/${slot}/activate`,
-          { digest: policy.digest, reason },
-          { key, tag: await readTag() },
-        );
+        const from = await sendSwitch(slot, "activate", { digest: policy.digest, reason }, { key, previewed });
         return confirmChanges(
           `${policyName(policy)} decides from round ${from.round}.${describeHandover(policy)}`,
           policy.diff,
@@ -190,7 +198,8 @@ export const rollBack = (slot) => ({
   needs: "admin",
   isHarmful: true,
   async preview() {
-    const { view, readTag } = await readSlot(slot);
+    const previewed = await getTagged("v1/policies");
+    const view = slotOf(previewed.data, slot);
     const { active, scheduled } = view;
     const previous = view.rolled_back || scheduled?.cancellable ? null : view.previous;
     if (!scheduled && !previous) {
@@ -212,7 +221,7 @@ export const rollBack = (slot) => ({
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
-        const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, tag: await readTag() });
+        const from = await sendSwitch(slot, "rollback", { reason }, { key, previewed });
         return confirmChanges(
           previous && !from.cancelled
             ? `The rollback applies from round ${from.round}.${describeRollback(previous)}`
