@@ -32,7 +32,7 @@ fn an_alert_lasts_until_the_edit_has_applied_and_doctor_lists_other_differences(
     site.run_ok(&["cluster", "set", "checks.mode", "off"]);
     wait_for_alert(&site, None);
 
-    let report = site.run_ok(&["doctor"]);
+    let report = site.doctor();
     assert!(report.contains("checks.mode differs: the file has observe, the cluster has off"), "{report}");
     assert!(report.contains("[policy.check] is not in the file; the cluster has check-tcp"), "{report}");
     assert!(!report.contains("policy.ban") && !report.contains("round.interval_ms"), "{report}");
