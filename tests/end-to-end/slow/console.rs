@@ -133,11 +133,15 @@ fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.see("h3", "Explanation of round");
 }
 
+/// Waits until the active reward policy pays this much for a round.
+fn wait_for_points(api: &str, points: u64) {
+    until("the policy to be active", || {
+        let active = get(api, "/v1/policies")["slots"]["reward"]["active"].take();
+        (active["config"]["points_per_round"] == points).then_some(())
+    });
+}
+
 fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
-    let wait_for_points = |points: u64| {
-        let active = || get(api, "/v1/policies")["slots"]["reward"]["active"].take();
-        until("the policy to be active", || (active()["config"]["points_per_round"] == points).then_some(()));
-    };
     tab.open(api, "policies/reward");
     tab.see(".card", "points_per_round");
     tab.wait_for("!document.querySelector('main button')");
@@ -164,11 +168,11 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
     tab.see(".card td a", "follower-1");
     tab.click("button", "Activate…");
     tab.confirm("follower-1", "pay more");
-    wait_for_points(25);
+    wait_for_points(api, 25);
     tab.see("h2", "previous");
     tab.click("button", "Roll back…");
     tab.confirm("replaces reward-flat", "too much");
-    wait_for_points(10);
+    wait_for_points(api, 10);
     tab.open(api, "supers");
     tab.see("th", "Lag");
 }

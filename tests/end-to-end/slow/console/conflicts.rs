@@ -1,9 +1,9 @@
 //! The cluster changes between the preview of a policy's switch and its confirmation.
 
-use cluster::kit::{Site, get, until};
+use cluster::kit::{Site, get};
 
-use super::admin_token;
 use super::tab::Tab;
+use super::{admin_token, wait_for_points};
 
 const REWARD: &str = "[policy.reward]\ncomponent = \"builtin:reward-flat\"\nconfig = { points_per_round = 15 }\n";
 /// Holds back the page's next conditional request, until the test calls `release`.
@@ -16,6 +16,16 @@ const HOLD_NEXT_CHANGE: &str = "{
         return new Promise(resolve => window.release = resolve).then(() => send(url, options));
     };
 }";
+/// Gives every conditional request an outdated tag, until the test sets `isOutdated` to false.
+const OUTDATE_TAGS: &str = "{
+    const send = fetch;
+    window.isOutdated = true;
+    window.fetch = (url, options) => {
+        if (isOutdated && options.headers['if-match']) options.headers['if-match'] = '\"outdated\"';
+        return send(url, options);
+    };
+}";
+const REFUSAL: &str = "The cluster changed after this preview";
 
 #[test]
 fn a_switch_is_refused_only_if_its_slot_has_changed_since_the_preview() {
@@ -35,23 +45,36 @@ fn a_switch_is_refused_only_if_its_slot_has_changed_since_the_preview() {
         site.run_ok(&["policy", "stage", "ban", "--policy-config", &format!(r#"{{"ban":{strikes}}}"#)]);
         tab.wait_for("(release(), true)");
         tab.close_dialog();
-        wait_for_points(&site, points);
+        wait_for_points(&site.api, points);
     }
 
     // Another operator is quicker, so the rollback would undo a policy that the preview did not show.
     stage_reward(&site, 30, "--activate");
-    wait_for_points(&site, 30);
+    wait_for_points(&site.api, 30);
     tab.click("button", "Roll back…");
     confirm_and_hold(&mut tab);
     stage_reward(&site, 40, "--activate");
-    wait_for_points(&site, 40);
+    wait_for_points(&site.api, 40);
     let slot = get(&site.api, "/v1/policies")["slots"]["reward"].take();
     tab.wait_for("(release(), true)");
-    tab.see("dialog [role=alert]", "The cluster changed after this preview");
+    tab.see("dialog [role=alert]", REFUSAL);
 
     let after = get(&site.api, "/v1/policies")["slots"]["reward"].take();
     assert_eq!(after["active"]["digest"], slot["active"]["digest"]);
     assert!(after["scheduled"].is_null(), "{after}");
+
+    // The page gives up if the tag never stops changing.
+    start_rollback_again(&mut tab);
+    tab.see(".preview", "points_per_round: 40 → 30");
+    tab.0.evaluate(OUTDATE_TAGS).unwrap();
+    tab.fill("[name=reason]", "a test");
+    tab.press("Enter", "\r");
+    tab.see("dialog [role=alert]", REFUSAL);
+    tab.0.evaluate("isOutdated = false").unwrap();
+
+    start_rollback_again(&mut tab);
+    tab.confirm("points_per_round: 40 → 30", "a test");
+    wait_for_points(&site.api, 30);
     tab.assert_no_problems(&[]);
 }
 
@@ -64,14 +87,15 @@ fn confirm_and_hold(tab: &mut Tab) {
     tab.wait_for("Boolean(release)");
 }
 
+/// Follows the hint of a refusal.
+fn start_rollback_again(tab: &mut Tab) {
+    tab.see("dialog [role=alert]", "Cancel and start again");
+    tab.click("dialog button", "Cancel");
+    tab.wait_for("!document.querySelector('dialog')");
+    tab.click("button", "Roll back…");
+}
+
 fn stage_reward(site: &Site, points: u64, option: &str) {
     let config = format!(r#"{{"points_per_round":{points}}}"#);
     site.run_ok(&["policy", "stage", "reward", "--policy-config", &config, option, "--yes"]);
-}
-
-fn wait_for_points(site: &Site, points: u64) {
-    until("the policy to be active", || {
-        let active = get(&site.api, "/v1/policies")["slots"]["reward"]["active"].take();
-        (active["config"]["points_per_round"] == points).then_some(())
-    });
 }
