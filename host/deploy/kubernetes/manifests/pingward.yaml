@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.15.0
+    app.kubernetes.io/version: 0.16.0
 spec:
   maxUnavailable: 1
   selector:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.15.0
+    app.kubernetes.io/version: 0.16.0
 data:
   node.toml: |
     [cluster]
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.15.0
+    app.kubernetes.io/version: 0.16.0
 spec:
   clusterIP: None
   # Nodes must reach each other to become ready.
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.15.0
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: pingward
@@ -92,7 +92,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.15.0
+    app.kubernetes.io/version: 0.16.0
   annotations:
     checksum/pod: "87702a2e7c559357c1f789a422b03aef53c26050a2bc661dd6073747f39ae85d"
 spec:
@@ -143,7 +143,7 @@ spec:
           value: $(POD_NAME)
         - name: PINGWARD_LISTEN__ADVERTISE
           value: $(POD_NAME).pingward-super-headless.pingward.svc.cluster.local:7001
-        image: pingward:0.15.0
+        image: pingward:0.16.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -398,6 +398,10 @@ features! {
     ReleasedUrls = 14,
     /// A member's [last ban](crate::settlement::ban::LastBan) is stored, and policies can read it in two columns.
     LastBans = 14,
+
+    // Release 0.16.0
+    /// No default pays twice, or pays what nobody chose: a close names the last payout, and only chosen policies decide.
+    SafeDefaults = 15,
 }
 
 #[cfg(test)]
