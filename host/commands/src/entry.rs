@@ -1,7 +1,7 @@
 //! The part of `main` that all programs share: parsing, failures and exit codes.
 //!
-//! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line, 78 = the node is retired. A failure shows what
-//! happened and, if known, where it happened and how to fix it. With `--output json`, it is one line of JSON.
+//! Exit code 0 = done, 1 = rejected or failed, 2 = wrong command line or missing `--yes`, 78 = the node is retired.
+//! A failure shows what happened and, if known, where and how to fix it. With `--output json`, it is one line of JSON.
 //! Scripts and container probes rely on 1 for every failure, so only the JSON tells causes apart, in `code` or `cause`.
 
 use std::ffi::OsString;
@@ -55,7 +55,7 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
 fn exit_code(outcome: Result<ExitCode, Failure>, format: Format) -> ExitCode {
     match outcome {
         Ok(code) => {
-            crate::options::confirm::warn_if_skipped();
+            crate::options::confirm::warn_if_not_previewed();
             code
         }
         Err(failure) if failure.output_closed => ExitCode::SUCCESS,

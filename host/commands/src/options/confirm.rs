@@ -11,16 +11,14 @@ use crate::failure::Failure;
 use crate::renaming;
 use crate::text::{is_yes, note, sentence, write_note};
 
-/// The question that nobody could answer. Its warning waits until the command has succeeded, because with
+/// Why the effects of a change are unknown. The warning waits until the command has succeeded, because with
 /// `--output json` programs parse the standard error of a failure.
-static SKIPPED: OnceLock<String> = OnceLock::new();
-/// Why the effects of a change are unknown. This warning waits too.
 static NOT_PREVIEWED: OnceLock<String> = OnceLock::new();
 
 /// The `--yes` option.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ConfirmOptions {
-    /// Do not ask for confirmation
+    /// Confirm the change in advance; without a terminal, a command that would ask needs this
     #[arg(long, short)]
     yes: bool,
 }
@@ -29,11 +27,6 @@ impl ConfirmOptions {
     /// Whether a person will be asked. Standard output does not count: somebody who types `| tee log` expects the question.
     pub fn is_asking(self) -> bool {
         !self.yes && stdin().is_terminal()
-    }
-
-    /// Whether there is neither `--yes` nor a terminal.
-    pub(crate) fn is_unattended(self) -> bool {
-        !self.yes && !stdin().is_terminal()
     }
 
     /// Prints what a question will be about. It stands beside the question, even if standard output is redirected.
@@ -46,7 +39,7 @@ impl ConfirmOptions {
     }
 
     /// The super's preview of a change, or an empty one. A failed preview must not block an urgent change, but must not
-    /// pass for one without warnings either. So a person is asked, and the command ends with a warning.
+    /// pass for one without warnings either. So it needs a confirmation, and the command ends with a warning.
     pub fn accept_preview<T: Default>(self, preview: Result<T, Failure>) -> Result<T, Failure> {
         let failure = match preview {
             Ok(preview) => return Ok(preview),
@@ -56,7 +49,7 @@ impl ConfirmOptions {
         };
 
         // After a refusal, such as that of an invalid value, the change fails for the same reason.
-        if self.is_asking() && !failure.is_refusal() {
+        if !failure.is_refusal() {
             self.ask(&format!("The effects of this change cannot be checked: {}. Continue?", failure.message))?;
         }
 
@@ -64,28 +57,28 @@ impl ConfirmOptions {
         Ok(T::default())
     }
 
-    /// Asks if standard input is a terminal. Without one, the command continues, and ends with a warning.
+    /// Succeeds after `--yes`, or after a `y` in a terminal. Other input is no answer: it may be the rest of a script.
     pub fn ask(self, question: &str) -> Result<(), Failure> {
-        if self.is_unattended() {
-            SKIPPED.get_or_init(|| question.into());
-        } else if self.is_asking() {
-            write_note(&format!("{} ", sentence(&renaming::hint(&format!("{question} [y/N]")), 0).trim_end()));
-            if !is_yes(&mut stdin().lock()) {
-                return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
-            }
+        if self.yes {
+            return Ok(());
+        }
+        if !stdin().is_terminal() {
+            let message =
+                format!("this change was not made, because there is no terminal to confirm it:\n  {question}");
+            return Err(Failure::usage(message, "add --yes to confirm it, or run the command in a terminal"));
+        }
+
+        write_note(&format!("{} ", sentence(&renaming::hint(&format!("{question} [y/N]")), 0).trim_end()));
+        if !is_yes(&mut stdin().lock()) {
+            return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
         }
         Ok(())
     }
 }
 
-/// Says so if the command has acted without a preview or an answer.
-pub(crate) fn warn_if_skipped() {
+/// Says so if the command has acted without a preview.
+pub(crate) fn warn_if_not_previewed() {
     if let Some(why) = NOT_PREVIEWED.get() {
         note(&format!("warning: the effects of this change were not checked: {why}"));
-    }
-    if let Some(question) = SKIPPED.get() {
-        note(&format!(
-            "warning: done without asking, because there is no terminal; add --yes to confirm it:\n  {question}"
-        ));
     }
 }

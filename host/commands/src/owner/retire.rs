@@ -17,7 +17,7 @@ use crate::{block_on, renaming};
 /// Take your node out of the network permanently
 ///
 /// The node leaves without a strike. The supers then refuse its key, and it stops if it still runs. You cannot undo
-/// this, so without a terminal the command needs --yes.
+/// this; for a pause, use `pingward maintenance`.
 ///
 /// With a payout address, its earned points wait for the next payout. Without one, they wait for an address if the network
 /// has made payouts. Otherwise they go to the wallet of the key that signs, which no payout covers. To be paid for them,
@@ -49,11 +49,6 @@ impl Retire {
         if !self.owner.request.sign.is_sign_only() {
             let account = owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref()));
             let points = points_text(account, keeps_points(&owner.api).await);
-            if self.confirm.is_unattended() {
-                let message = format!("this would retire {name}, and you cannot undo that: nothing was done");
-                let hint = format!("add --yes to retire it; for a pause, use `pingward maintenance`. {points}");
-                return Err(Failure::usage(message, hint));
-            }
             self.confirm.ask(&format!("Retire {name}? This cannot be undone. {points}"))?;
         }
 
