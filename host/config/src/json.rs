@@ -3,7 +3,7 @@
 //! identify the same policy.
 
 use kernel::base::limits::CONFIG_BYTES;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -36,11 +36,47 @@ pub enum JsonError {
     TooLong(usize),
 }
 
-/// Converts a config to its canonical form. It is JSON, or TOML as in `node.toml`: a table in braces, or its lines.
+/// Converts a whole config to its canonical form.
 pub fn canonical(text: &str) -> Result<String, JsonError> {
-    match from_json(text) {
-        Err(JsonError::Syntax(why)) => from_json(&toml_as_json(text).ok_or(JsonError::Syntax(why))??),
-        read => read,
+    ConfigInput::parse(text)?.whole()
+}
+
+/// A config as an operator wrote it. With a component it is the whole config, and without one a patch of the active config.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigInput(Value);
+
+impl ConfigInput {
+    /// Reads JSON, or TOML as in `node.toml`: a table in braces, or its lines.
+    pub fn parse(text: &str) -> Result<Self, JsonError> {
+        match Self::from_json(text) {
+            Err(JsonError::Syntax(why)) => Self::from_json(&toml_as_json(text).ok_or(JsonError::Syntax(why))??),
+            read => read,
+        }
+    }
+
+    /// Like [`Self::parse`], for JSON only.
+    pub fn from_json(json: &str) -> Result<Self, JsonError> {
+        let input = Self(parse_json(json)?);
+        // A value that is invalid in both uses is reported now, while the caller knows where the text came from.
+        input.apply_to("{}")?;
+        Ok(input)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.as_object().is_some_and(Map::is_empty)
+    }
+
+    /// The canonical form of this input as a whole config, in which `null` has no meaning.
+    pub fn whole(&self) -> Result<String, JsonError> {
+        checked_text(&self.0)
+    }
+
+    /// The canonical form of the JSON `config` after this input as a merge patch (RFC 7386): `null` removes a key,
+    /// objects are merged, and any other value replaces the old one.
+    pub fn apply_to(&self, config: &str) -> Result<String, JsonError> {
+        let mut config = parse_json(config)?;
+        json_patch::merge(&mut config, &self.0);
+        checked_text(&config)
     }
 }
 
@@ -68,21 +104,21 @@ fn toml_as_json(text: &str) -> Option<Result<String, JsonError>> {
     })
 }
 
-/// Like [`canonical`], for JSON only.
-pub fn from_json(json: &str) -> Result<String, JsonError> {
+fn parse_json(json: &str) -> Result<Value, JsonError> {
     // The input may be longer than the canonical form, because it can have spaces and escaped characters.
     if json.len() > 4 * CONFIG_BYTES {
         return Err(JsonError::TooLong(json.len()));
     }
+    serde_json::from_str(json).map_err(|error| JsonError::Syntax(JsonInputError::new(json, &error).to_string()))
+}
 
-    let value: Value =
-        serde_json::from_str(json).map_err(|error| JsonError::Syntax(JsonInputError::new(json, &error).to_string()))?;
-    if !value.is_object() {
+fn checked_text(config: &Value) -> Result<String, JsonError> {
+    if !config.is_object() {
         return Err(JsonError::NotAnObject);
     }
-    check("", &value)?;
+    check("", config)?;
 
-    let text = canonical_text(&value);
+    let text = canonical_text(config);
     if text.len() > CONFIG_BYTES { Err(JsonError::TooLong(text.len())) } else { Ok(text) }
 }
 
@@ -131,5 +167,39 @@ fn write(value: &Value, out: &mut String) {
             list('{', '}', &mut items.into_iter().map(|(key, item)| (Some(key), item)));
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => out.push_str(&value.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ACTIVE: &str = r#"{"ban":1440,"headers":{"a":"1","b":"2"},"rules":[1,2]}"#;
+
+    #[test]
+    fn a_patch_changes_only_the_keys_that_it_names() {
+        for (patch, expected) in [
+            ("{}", ACTIVE),
+            ("ban = 5", r#"{"ban":5,"headers":{"a":"1","b":"2"},"rules":[1,2]}"#),
+            (r#"{"ban":null,"rules":[3]}"#, r#"{"headers":{"a":"1","b":"2"},"rules":[3]}"#),
+            (r#"{"headers":{"a":null,"c":"3"}}"#, r#"{"ban":1440,"headers":{"b":"2","c":"3"},"rules":[1,2]}"#),
+        ] {
+            assert_eq!(ConfigInput::parse(patch).unwrap().apply_to(ACTIVE).unwrap(), expected, "{patch}");
+        }
+    }
+
+    #[test]
+    fn null_and_invalid_values_never_reach_a_policy() {
+        assert!(ConfigInput::parse(r#"{"ban":null}"#).unwrap().whole().is_err());
+        for invalid in ["null", "[1]", r#"{"rules":[null]}"#, r#"{"ban":1.5}"#] {
+            assert!(ConfigInput::parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn the_size_limit_applies_to_the_patched_config() {
+        let half = |key: &str| serde_json::json!({ key: "x".repeat(CONFIG_BYTES / 2) }).to_string();
+        let patched = ConfigInput::parse(&half("a")).unwrap().apply_to(&half("b"));
+        assert!(matches!(patched, Err(JsonError::TooLong(_))));
     }
 }

@@ -87,6 +87,28 @@ async fn the_change_log_remembers_dropped_policies_and_the_interval_of_its_time(
 }
 
 #[tokio::test]
+async fn a_config_is_a_patch_without_a_component_and_whole_with_one() {
+    let mut rig = with_builtin_ban_policy().await;
+    let name = ("builtin", b"ban-strikes".as_slice());
+    let config = |text: &'static str| ("config", text.as_bytes());
+
+    for (parts, expected) in [
+        (&[name, config(r#"{"ban":40,"warn":1}"#)][..], json!({ "ban": 40, "warn": 1 })),
+        (&[config(r#"{"ban_rounds":600}"#)], json!({ "ban": 40, "ban_rounds": 600, "warn": 1 })),
+        (&[config(r#"{"warn":null}"#)], json!({ "ban": 40, "ban_rounds": 600 })),
+        (&[name, config(r#"{"ban":9}"#)], json!({ "ban": 9 })),
+    ] {
+        let preview = upload(&rig, "/v1/policies/ban?preview=true", parts).await.ok();
+        let staged = upload(&rig, "/v1/policies/ban", parts).await.ok();
+        assert_eq!(staged["digest"], preview["digest"]);
+        activate(&mut rig, &staged).await;
+        assert_eq!(rig.read("/v1/policies").await["slots"]["ban"]["active"]["config"], expected);
+    }
+
+    assert_eq!(upload(&rig, "/v1/policies/ban", &[name, config(r#"{"ban":null}"#)]).await.code(), "bad_form");
+}
+
+#[tokio::test]
 async fn a_form_names_exactly_one_component() {
     let rig = Rig::new().await;
     let before = rig.fingerprint();

@@ -1,7 +1,7 @@
 //! An operator swaps policies with one command, or by their name.
 
-use cluster::kit::{Site, get, run_with_leader, start_group, start_super, until, wait_for_round};
-use serde_json::Value;
+use cluster::kit::{Site, get, run_err, run_with_leader, start_group, start_super, until, wait_for_round};
+use serde_json::{Value, json};
 
 fn stage(site: &Site, ban: u32, options: &[&str]) -> Value {
     let config = format!(r#"{{"ban":{ban}}}"#);
@@ -39,6 +39,32 @@ fn one_command_activates_what_it_staged_and_can_be_repeated() {
     assert!(site.run_ok(&["changes"]).contains("as announced"));
     stage(&site, 40, &["--activate"]);
     wait_until_active(&site, 40);
+}
+
+#[test]
+fn a_config_is_a_patch_without_a_component_and_whole_with_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) =
+        start_super(folder.path(), "[policy.ban]\nconfig = { warn = 10, suspend = 60, ban = 1440 }\n");
+    wait_until_active(&site, 1_440);
+
+    for (component, config, expected) in [
+        (None, r#"{"ban_rounds":600}"#, json!({ "warn": 10, "suspend": 60, "ban": 1_440, "ban_rounds": 600 })),
+        (None, r#"{"warn":null,"ban":90}"#, json!({ "suspend": 60, "ban": 90, "ban_rounds": 600 })),
+        (Some("builtin:ban-strikes"), r#"{"ban":40}"#, json!({ "ban": 40 })),
+    ] {
+        let command = [&["policy", "stage", "ban", "--policy-config", config, "--json"], component.as_slice()].concat();
+        let digests = ["--dry-run", "--activate"].map(|option| {
+            let answer = site.run_ok(&[&command[..], &[option]].concat());
+            serde_json::from_str::<Value>(&answer).unwrap()["digest"].take()
+        });
+        assert_eq!(digests[0], digests[1]);
+        until(&format!("the config {expected}"), || (slot(&site)["active"]["config"] == expected).then_some(()));
+    }
+
+    let with_null = ["policy", "stage", "ban", "builtin:ban-strikes", "--policy-config", r#"{"ban":null}"#];
+    let (_, error) = run_err(&site.folder, &with_null);
+    assert!(error.contains("`ban` is null") && error.contains("this is the whole config"), "{error}");
 }
 
 #[test]

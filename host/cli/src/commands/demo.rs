@@ -9,12 +9,13 @@ use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
 use config::PolicySource;
+use config::json::ConfigInput;
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::policies::interface::Slot;
 
 use crate::commands::author::check::check_configured_policy;
-use crate::commands::author::component::read_config;
+use crate::commands::author::component::{patched_config, read_config_input, whole_config};
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;
@@ -40,7 +41,7 @@ Examples:
   pingward demo --supers 3
   pingward demo --followers 100 --flaky 5 --rest 127.0.0.1:0
   pingward demo --policy ban=my-ban.wasm
-  pingward demo --policy-config 'ban={\"warn\":2,\"suspend\":3,\"ban\":5}'
+  pingward demo --policy-config 'ban={\"ban\":5}'
   echo 'kill follower-1' | pingward demo --for 20s")]
 pub struct Demo {
     /// Number of supers, preferably 1, 3 or 5; a majority of them must run
@@ -70,9 +71,9 @@ pub struct Demo {
     /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
     policies: Vec<(Slot, PolicySource)>,
-    /// Use another config for a slot's policy: JSON or TOML, or @FILE with it; repeatable
+    /// Change keys of a slot's config, or with --policy give the whole config: JSON or TOML, or @FILE with it; repeatable
     #[arg(long = "policy-config", value_name = "SLOT=JSON|@FILE", value_parser = policy_config)]
-    policy_configs: Vec<(Slot, String)>,
+    policy_configs: Vec<(Slot, ConfigInput)>,
     /// Store everything in this folder, and resume from it the next time
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -98,13 +99,13 @@ fn policy(text: &str) -> Result<(Slot, PolicySource), String> {
     Ok((slot, demo::source(slot, component, None).map_err(|error| error.to_string())?))
 }
 
-/// Parses `SLOT=JSON`, `SLOT=FILE` or `SLOT=@FILE`. Returns the config in its canonical form.
-fn policy_config(text: &str) -> Result<(Slot, String), String> {
+/// Parses `SLOT=JSON`, `SLOT=FILE` or `SLOT=@FILE`.
+fn policy_config(text: &str) -> Result<(Slot, ConfigInput), String> {
     const FORM: &str = "write SLOT=JSON, such as ban={\"warn\":2}, or SLOT=@FILE";
     let (name, config) = text.split_once('=').ok_or(FORM)?;
     let slot = slot(name)?;
 
-    let config = read_config(config).map_err(|failure| format!("{}; {FORM}", failure.message))?;
+    let config = read_config_input(config).map_err(|failure| format!("{}; {FORM}", failure.message))?;
     Ok((slot, config))
 }
 
@@ -167,11 +168,12 @@ impl Demo {
         self.check_options()?;
 
         let mut policies = self.policies.clone();
-        for (slot, config) in &self.policy_configs {
+        for (slot, input) in &self.policy_configs {
             if let Some((_, source)) = policies.iter_mut().find(|(named, _)| named == slot) {
-                source.config.clone_from(config);
+                source.config = whole_config(input)?;
             } else {
-                policies.push((*slot, PolicySource { config: config.clone(), ..demo::default_source(*slot) }));
+                let default = demo::default_source(*slot);
+                policies.push((*slot, PolicySource { config: patched_config(&default.config, input)?, ..default }));
             }
         }
 
@@ -218,13 +220,13 @@ mod tests {
     }
 
     #[test]
-    fn a_config_is_for_the_named_policy_or_the_default_one() {
+    fn a_config_is_whole_for_a_named_policy_and_a_patch_for_the_default_one() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("reward.json");
         std::fs::write(&file, "{ \"b\": 1, \"a\": 2 }").unwrap();
 
         let line = format!(
-            "--policy ban=my.wasm --policy-config ban={{\"warn\":9}} --policy-config reward=@{} --policy-config check={{}}",
+            "--policy ban=my.wasm --policy-config ban={{\"warn\":9}} --policy-config reward=@{} --policy-config check={{\"max_age\":null}}",
             file.display()
         );
         let policies: Vec<(Slot, String, String)> = options(&line)
@@ -236,8 +238,8 @@ mod tests {
 
         let expected = [
             (Slot::Ban, "my.wasm".to_owned(), r#"{"warn":9}"#.to_owned()),
-            (Slot::Reward, "builtin:reward-flat".to_owned(), r#"{"a":2,"b":1}"#.to_owned()),
-            (Slot::Check, "builtin:check-http".to_owned(), "{}".to_owned()),
+            (Slot::Reward, "builtin:reward-flat".to_owned(), r#"{"a":2,"b":1,"points_per_round":10}"#.to_owned()),
+            (Slot::Check, "builtin:check-http".to_owned(), r#"{"path":"/lastsync"}"#.to_owned()),
         ];
         assert_eq!(policies, expected);
     }

@@ -7,7 +7,8 @@ use commands::failure::Failure;
 use commands::files::{input_name, read_failure, read_text};
 use commands::options::connection::ConnectionOptions;
 use commands::text::note;
-use config::{builtin, input, json};
+use config::json::{self, ConfigInput, JsonError};
+use config::{builtin, input};
 use kernel::Settings;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::interface::Slot;
@@ -112,12 +113,29 @@ fn component_hint(folder: &Path) -> String {
 /// Maximum size of a file with a policy's config. Spaces and line ends do not count towards the config's own limit.
 const CONFIG_FILE_BYTES: u64 = 1 << 20;
 
-/// Reads a config that is given as JSON or TOML, as `FILE`, `@FILE` or `-`, and returns its canonical form.
+/// Reads a whole config that is given as JSON or TOML, as `FILE`, `@FILE` or `-`, and returns its canonical form.
 pub fn read_config(text: &str) -> Result<String, Failure> {
     read_config_as(text, json::canonical)
 }
 
-fn read_config_as(text: &str, parse: fn(&str) -> Result<String, json::JsonError>) -> Result<String, Failure> {
+/// Like [`read_config`], for a config that may be a patch.
+pub fn read_config_input(text: &str) -> Result<ConfigInput, Failure> {
+    read_config_as(text, ConfigInput::parse)
+}
+
+/// The canonical form of a config that is given together with a component.
+pub fn whole_config(input: &ConfigInput) -> Result<String, Failure> {
+    let hint = "with a component, this is the whole config: leave out a key to give it its default";
+    input.whole().map_err(|error| Failure::new(error.to_string(), hint).at("--policy-config"))
+}
+
+/// The canonical form of a config after a patch.
+pub fn patched_config(config: &str, patch: &ConfigInput) -> Result<String, Failure> {
+    let hint = "the keys that you do not name stay in the config; `null` removes one";
+    patch.apply_to(config).map_err(|error| Failure::new(error.to_string(), hint).at("--policy-config"))
+}
+
+fn read_config_as<T>(text: &str, parse: fn(&str) -> Result<T, JsonError>) -> Result<T, Failure> {
     let is_file = Path::new(text).exists();
     let is_inline = text.trim_start().starts_with('{') || text.contains('=') && !text.starts_with('@') && !is_file;
 
@@ -134,16 +152,19 @@ fn read_config_as(text: &str, parse: fn(&str) -> Result<String, json::JsonError>
 }
 
 /// The policy's config for a command that also asks a node. Older scripts give it in `--config`, from which it is removed.
-pub fn take_policy_config(option: Option<&str>, connection: &mut ConnectionOptions) -> Result<Option<String>, Failure> {
+pub fn take_policy_config(
+    option: Option<&str>,
+    connection: &mut ConnectionOptions,
+) -> Result<Option<ConfigInput>, Failure> {
     if let Some(text) = option {
-        return read_config(text).map(Some);
+        return read_config_input(text).map(Some);
     }
 
     let file = connection.config_file().filter(|file| file.extension().is_none_or(|ending| ending != "toml"));
     let Some(file) = file else { return Ok(None) };
 
     // Only JSON counts here. As TOML, a node's config would pass as that of a policy, and become public.
-    let config = match read_config_as(&file.to_string_lossy(), json::from_json) {
+    let config = match read_config_as(&file.to_string_lossy(), ConfigInput::from_json) {
         Err(_) if config::load(file, &config::environment()).is_ok() => return Ok(None),
         config => config?,
     };

@@ -17,7 +17,7 @@ use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, Stat
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 use config::builtin::{self, Builtin};
-use config::json::canonical;
+use config::json::{ConfigInput, JsonError};
 use kernel::State as Cluster;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES};
 use kernel::base::plain::shortened;
@@ -60,7 +60,8 @@ pub struct StageBody {
     builtin: Option<String>,
     /// In place of `component`: the SHA-256 of a component that the cluster has already.
     component_digest: Option<String>,
-    /// The policy's whole config, as JSON or TOML. The default is `{}`, or the default config of a built-in component.
+    /// JSON or TOML. With a component, this is the whole config; the default is `{}`, or that of a built-in component.
+    /// Without one, it is a merge patch (RFC 7386) on the active config: other keys stay, and `null` removes a key.
     /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
     /// The same as the parameter `dry_run`. If either is true, nothing is staged.
@@ -344,7 +345,7 @@ struct StageForm {
     component: Option<Arc<[u8]>>,
     component_digest: Option<Digest>,
     builtin: Option<String>,
-    config: Option<String>,
+    config: Option<ConfigInput>,
     dry_run: bool,
 }
 
@@ -381,7 +382,7 @@ impl StageForm {
             "builtin" if self.builtin.is_none() => self.builtin = Some(String::from_utf8_lossy(bytes).into_owned()),
             "config" if self.config.is_none() => {
                 let text = decode(bytes).map_err(|error| bad_form(format!("config: {error}; {}", error.hint())))?;
-                self.config = Some(canonical(&text).map_err(|error| bad_form(format!("config: {error}")))?);
+                self.config = Some(ConfigInput::parse(&text).map_err(|error| bad_config(&error))?);
             }
             "dry_run" => {
                 let value = String::from_utf8_lossy(bytes).parse::<bool>();
@@ -408,16 +409,23 @@ impl StageForm {
         };
 
         match (component, self.builtin, self.config) {
-            (Some(component), None, config) => Ok((component, config.unwrap_or_else(|| "{}".into()))),
+            (Some(component), None, config) => Ok((component, whole_config(config.as_ref(), "{}")?)),
             (None, Some(name), config) => {
                 let found = find_builtin(slot, &name)?;
-                Ok((found.component.into(), config.unwrap_or_else(|| found.config.into())))
+                Ok((found.component.into(), whole_config(config.as_ref(), found.config)?))
             }
-            (None, None, Some(config)) => Ok((active_component(app, slot).await?, config)),
+            (None, None, Some(patch)) => {
+                let (component, config) = active_policy(app, slot).await?;
+                Ok((component, patch.apply_to(&config).map_err(|error| bad_config(&error))?))
+            }
             (Some(_), Some(_), _) => Err(bad_form("builtin: this part cannot be used together with `component`")),
             (None, None, None) => Err(bad_form("component: this part is missing")),
         }
     }
+}
+
+fn whole_config(input: Option<&ConfigInput>, default: &str) -> Result<String, Problem> {
+    input.map_or_else(|| Ok(default.into()), ConfigInput::whole).map_err(|error| bad_config(&error))
 }
 
 async fn stored_component(app: &App, digest: Digest) -> Result<Arc<[u8]>, Problem> {
@@ -429,11 +437,12 @@ async fn stored_component(app: &App, digest: Digest) -> Result<Arc<[u8]>, Proble
         .ok_or_else(|| bad_form("component_digest: the cluster has no such component").hint("send it as `component`"))
 }
 
-async fn active_component(app: &App, slot: Slot) -> Result<Arc<[u8]>, Problem> {
+/// The component and the config of the slot's active policy.
+async fn active_policy(app: &App, slot: Slot) -> Result<(Arc<[u8]>, String), Problem> {
     let freshness = app.await_linearizable().await?;
     let read = app.read(freshness, move |state| {
         let (_, row) = state.active(slot)?;
-        state.components.get(&row.component).cloned()
+        Some((state.components.get(&row.component).cloned()?, row.config.clone()))
     });
 
     read.await?.body.ok_or_else(|| {
@@ -456,6 +465,10 @@ fn find_builtin(slot: Slot, name: &str) -> Result<&'static Builtin, Problem> {
 
 fn bad_form(detail: impl Into<String>) -> Problem {
     Problem::new(Code::BadForm, detail)
+}
+
+fn bad_config(error: &JsonError) -> Problem {
+    bad_form(format!("config: {error}"))
 }
 
 /// The error for a component that failed an admission check.

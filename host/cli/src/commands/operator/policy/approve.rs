@@ -16,7 +16,7 @@ use kernel::policies::interface::Slot;
 use kernel::{Digest, IdPrefix};
 
 use super::status::policies_of_slot;
-use crate::commands::author::component::{read_component, read_config, take_policy_config};
+use crate::commands::author::component::{read_component, read_config, take_policy_config, whole_config};
 
 /// Approve a staged policy with an approver's key
 ///
@@ -35,7 +35,7 @@ pub struct Approve {
     /// The component file, `builtin:NAME`, or the policy's complete digest
     #[arg(value_name = "FILE|DIGEST")]
     policy: PathBuf,
-    /// The policy's config: JSON or TOML, or a file with it; the default is {}
+    /// The policy's whole config: JSON or TOML, or a file with it; the default is {}
     #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
     /// An approver's key file; repeat it for several
@@ -59,6 +59,7 @@ impl Approve {
     pub async fn run(self) -> Result<(), Failure> {
         let Self { slot, policy, policy_config, key, sign, mut source } = self;
         let config = take_policy_config(policy_config.as_deref(), &mut source)?;
+        let config = config.as_ref().map(whole_config).transpose()?;
         let subject = Subject::read(&policy, config.as_deref())?;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;
         if let Some((component, config)) = &subject.parts {

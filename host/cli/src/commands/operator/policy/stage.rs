@@ -15,13 +15,14 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::slot;
 use commands::text::{field, note, pairs, pluralize, sentences, short};
+use config::json::ConfigInput;
 use kernel::base::limits::CANDIDATES;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::interface::Slot;
 use kernel::replay::dry_run::FEW_ROUNDS;
 use serde_json::Value;
 
-use self::kept_config::{DEFAULT_CONFIG, config_for};
+use self::kept_config::config_for;
 use super::activate::{ActivationOptions, describe_handover};
 use super::approve::{approve_command, current_approvals, signers_line, signers_text};
 use super::readiness::Progress;
@@ -29,7 +30,9 @@ use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::build::build_if_project;
 use crate::commands::author::check::warnings_text;
-use crate::commands::author::component::{canonical_config, read_component, take_policy_config};
+use crate::commands::author::component::{
+    canonical_config, patched_config, read_component, take_policy_config, whole_config,
+};
 use crate::commands::operator::change::diff_lines;
 
 /// Stage a policy, a component with its config: every super compiles and tests it
@@ -38,12 +41,15 @@ use crate::commands::operator::change::diff_lines;
 /// otherwise the answer lists the problems and how to fix them. The command waits while the super compiles the
 /// component, which takes a minute or more if it contains an interpreter.
 ///
+/// Without a component, --policy-config is a merge patch (RFC 7386) on the active config: other keys stay, and `null`
+/// removes a key. With a component, it is the whole config.
+///
 /// The config is public, and stays in the history. For a check's credential, write {secret}: each super replaces it
 /// with the content of its `checks.secret_file`.
 #[derive(Debug, Args)]
 #[command(mut_group("activation", |group| group.requires("activate").conflicts_with("dry_run")))]
 #[command(after_help = "Examples:
-  pingward policy stage ban --policy-config '{\"ban\":40}' --activate      # the active component with another config
+  pingward policy stage ban --policy-config '{\"ban\":40}' --activate      # change one key of the active policy
   pingward policy stage ban my-ban-rule --dry-run      # build the project, and only compare decisions in past rounds
   pingward policy stage ban my-ban.wasm --activate --in 7d --reason \"as announced\"
   pingward policy stage check builtin:check-http --policy-config '{\"path\":\"/lastsync\",\"max_age\":\"6h\"}' --activate")]
@@ -53,7 +59,7 @@ pub struct Stage {
     slot: Slot,
     /// The component file, builtin:NAME, or a project's folder, which is built first; the default is the component of the active policy
     file: Option<PathBuf>,
-    /// The policy's whole config, which is public: JSON or TOML, or a file with it. The default is the config with which a policy of this name was active last, or else {}
+    /// The keys to change, or with a component the whole config: JSON or TOML, or a file with it. The default is the config with which a policy of this name was active last, or else {}
     #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
     /// Stage nothing: run the policy on past rounds of the active one, with that one's memory, and show which decisions would differ
@@ -80,7 +86,7 @@ pub struct Stage {
 
 impl Stage {
     /// The policy's config. Scripts for earlier releases name the super's in `--node-config`.
-    fn take_config(&mut self) -> Result<Option<String>, Failure> {
+    fn take_config(&mut self) -> Result<Option<ConfigInput>, Failure> {
         let config = take_policy_config(self.policy_config.as_deref(), &mut self.connection)?;
         if self.node_config.is_some() {
             self.connection.set_config_file(self.node_config.take());
@@ -102,7 +108,7 @@ impl Stage {
         let api = self.connection.operator_api()?;
 
         // A command that fails may have staged the policy too.
-        let publicity = config.as_ref().filter(|config| *config != DEFAULT_CONFIG).map(|_| publicity_note(self.slot));
+        let publicity = config.as_ref().filter(|config| !config.is_empty()).map(|_| publicity_note(self.slot));
         let result = Box::pin(self.stage(api, component, config)).await;
         if let Some(publicity) = publicity {
             note(&publicity);
@@ -110,26 +116,36 @@ impl Stage {
         result
     }
 
-    /// The active policy supplies a missing component, and usually a missing config.
-    async fn stage(self, api: ApiClient, component: Option<Vec<u8>>, config: Option<String>) -> Result<(), Failure> {
+    /// The active policy supplies a missing component, and then also the keys that `input` does not name.
+    async fn stage(
+        self,
+        api: ApiClient,
+        component: Option<Vec<u8>>,
+        input: Option<ConfigInput>,
+    ) -> Result<(), Failure> {
         let route = format!("/v1/policies/{}{}", self.slot, if self.dry_run { "?dry_run=true" } else { "" });
-        let config = match (config, &component) {
-            (None, Some(component)) => config_for(&api, self.slot, component).await?,
-            (None, None) => canonical_config(&active_policy(&api, self.slot).await?.config)?,
-            (Some(config), _) => config,
-        };
+        let (component, config) = match (component, input) {
+            (Some(component), Some(input)) => (component, whole_config(&input)?),
+            (Some(component), None) => {
+                let config = config_for(&api, self.slot, &component).await?;
+                (component, config)
+            }
+            (None, patch) => {
+                // Component and config come from one read, so both are those of the same policy.
+                let active = active_policy(&api, self.slot).await?;
+                let config = match patch {
+                    Some(patch) => patched_config(&active.config.to_string(), &patch)?,
+                    None => canonical_config(&active.config)?,
+                };
 
-        let began = Instant::now();
-        let component = match component {
-            Some(component) => component,
-            None => {
-                let digest = active_policy(&api, self.slot).await?.component;
+                let began = Instant::now();
                 if !self.dry_run
-                    && let Some(answer) = Box::pin(upload::send_digest(&api, &route, &digest, &config)).await?
+                    && let Some(answer) =
+                        Box::pin(upload::send_digest(&api, &route, &active.component, &config)).await?
                 {
                     return Box::pin(self.finish(&api, answer, began.elapsed())).await;
                 }
-                download_component(&api, &digest).await?
+                (download_component(&api, &active.component).await?, config)
             }
         };
 
@@ -151,6 +167,7 @@ impl Stage {
             }
         }
 
+        let began = Instant::now();
         let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| self.dry_run_text(answer));

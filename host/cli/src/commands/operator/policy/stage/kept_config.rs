@@ -21,7 +21,7 @@ use crate::commands::author::component::{canonical_config, create_engine, reject
 use crate::commands::operator::policy::status::policies_of_slot;
 use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};
 
-pub const DEFAULT_CONFIG: &str = "{}";
+const DEFAULT_CONFIG: &str = "{}";
 
 /// The last policy that was active under a name.
 #[derive(Debug)]

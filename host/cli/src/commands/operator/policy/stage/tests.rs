@@ -114,7 +114,7 @@ fn the_option_config_is_a_supers_file_unless_it_is_json() {
 
     let take = |options: &[&str]| {
         let mut stage = <Line as clap::Parser>::parse_from([&["stage", "ban"][..], options].concat()).stage;
-        let config = stage.take_config().unwrap();
+        let config = stage.take_config().unwrap().map(|input| input.whole().unwrap());
         (config, stage.connection.config_file().map(|file| file.display().to_string()))
     };
 
