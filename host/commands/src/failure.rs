@@ -14,7 +14,7 @@ use crate::text::sentences;
 /// How long to wait until a blocked terminal accepts the output.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A command's failure. Exit code 1, or 2 when the command line itself was wrong.
+/// A command's failure. Exit code 1, or 2 when the command line itself was wrong or lacked `--yes`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// What happened.
@@ -112,6 +112,11 @@ impl Failure {
     pub fn is_refusal(&self) -> bool {
         let status = self.fact("status").and_then(Value::as_u64);
         matches!(status, Some(400..500)) && !matches!(status, Some(408 | 429))
+    }
+
+    /// Whether no connection to the node could be opened.
+    pub fn is_unreachable(&self) -> bool {
+        self.fact("cause").is_some_and(|cause| cause == "unreachable")
     }
 
     /// Whether the API's error code is this one.

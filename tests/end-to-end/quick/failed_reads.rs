@@ -3,7 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 
-use cluster::kit::{Site, run_with_leader, start_super, wait_until_paid};
+use cluster::kit::{Site, run_err, run_with_leader, start_super, wait_until_paid};
 
 /// Starts a proxy that answers 503 if the request line contains `broken`. Returns its URL.
 fn start_proxy(api: &str, broken: &str) -> String {
@@ -59,20 +59,31 @@ fn commands_warn_about_a_request_that_failed() {
     let staged: serde_json::Value = serde_json::from_str(&staged).unwrap();
     let activate = format!("policy activate {}", staged["digest"].as_str().unwrap());
 
-    for (command, broken, warning) in [
-        ("status", "/summary", "cannot read the health of the network"),
-        ("nodes", "/uptimes", "cannot read the uptimes"),
-        ("nodes home", "/days", "cannot read the node's daily uptime"),
-        ("claim --key ../home/node.key", "GET /v1/nodes/", "no payout will pay for them"),
-        ("cluster set guardrails.probation_rounds 7", "/preview", "were not checked"),
-        (&activate, "/warnings", "were not checked"),
+    for (command, broken, code, warning) in [
+        ("status", "/summary", 0, "cannot read the health of the network"),
+        ("nodes", "/uptimes", 0, "cannot read the uptimes"),
+        ("nodes home", "/days", 0, "cannot read the node's daily uptime"),
+        ("claim --key ../home/node.key", "GET /v1/nodes/", 2, "no payout will pay for them"),
+        ("cluster set guardrails.probation_rounds 7", "/preview", 2, "cannot be checked"),
+        ("cluster set guardrails.probation_rounds 7 --yes", "/preview", 0, "were not checked"),
+        (&activate, "/warnings", 2, "cannot be checked"),
+        (&format!("{activate} --yes"), "/warnings", 0, "were not checked"),
     ] {
         let line = format!("{command} --api {} --token-file data/admin.token", start_proxy(&site.api, broken));
         let output = run_with_leader(&site.folder, &line.split(' ').collect::<Vec<_>>());
 
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && stderr.contains(warning), "{command}: {stderr}");
+        assert!(output.status.code() == Some(code) && stderr.contains(warning), "{command}: {stderr}");
     }
+}
+
+#[test]
+fn a_stopped_node_is_a_failure_and_no_question() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+
+    let (code, error) = run_err(&site.folder, &["cluster", "set", "guardrails.probation_rounds", "7"]);
+    assert!(code == 1 && error.contains("not running") && !error.contains("--yes"), "{error}");
 }
 
 #[test]

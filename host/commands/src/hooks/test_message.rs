@@ -68,9 +68,7 @@ pub(crate) async fn ask_node(config: &Config) -> Result<Option<HookReport>, Fail
     let cause = match node.post_once(ROUTE, ATTEMPT_TIMEOUT * 2).await {
         Ok(answer) => return decode(&answer).map(Some),
         Err(failure) if failure.has_code(Code::UnknownRoute) => "the node runs an older release",
-        Err(failure) if failure.fact("cause").is_some_and(|cause| cause == "unreachable") => {
-            "the node is not running, or you may not use its admin socket"
-        }
+        Err(failure) if failure.is_unreachable() => "the node is not running, or you may not use its admin socket",
         Err(failure) => return Err(failure),
     };
 

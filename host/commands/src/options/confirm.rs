@@ -45,12 +45,16 @@ impl ConfirmOptions {
             Ok(preview) => return Ok(preview),
             // A super of an earlier release has no previews.
             Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(T::default()),
+            // A question could not help, because the change needs the same connection.
+            Err(failure) if failure.is_unreachable() => return Err(failure),
             Err(failure) => failure,
         };
 
         // After a refusal, such as that of an invalid value, the change fails for the same reason.
         if !failure.is_refusal() {
-            self.ask(&format!("The effects of this change cannot be checked: {}. Continue?", failure.message))?;
+            let question = format!("The effects of this change cannot be checked: {}. Continue?", failure.message);
+            // The code tells a script whether a repetition may need no confirmation, as after an election.
+            self.ask(&question).map_err(|declined| Failure { code: failure.code.clone(), ..declined })?;
         }
 
         NOT_PREVIEWED.get_or_init(|| failure.message);

@@ -24,7 +24,7 @@ const ADMISSION: &str = "cluster.admission";
 /// The change applies from the second round after the last settled one; `cluster.admission` applies at once. A narrower
 /// range of `cluster.accept_versions` waits for `guardrails.notice_rounds`. If a change stops pay or excludes nodes,
 /// this command first shows the number of affected nodes. For a new length of rounds, it shows the new pay per day and
-/// the new date of a scheduled policy. In a terminal, it then asks for confirmation.
+/// the new date of a scheduled policy. It then asks for confirmation.
 ///
 /// `pingward cluster settings` lists the keys. Keys for a single node, such as `records.keep`, are set in its config
 /// file, and the rules for bans and rewards with `pingward policy stage`.
