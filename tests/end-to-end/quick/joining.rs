@@ -44,8 +44,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
     assert!(refusal(&for_validator).contains("was used already"));
     assert!(refusal(&for_validator[..80]).contains("incomplete"));
     let revoked = token(&["super"]);
-    let unasked = String::from_utf8(run(&site.folder, &["token", "revoke", &revoked]).stderr).unwrap();
-    assert!(unasked.contains("done without asking") && unasked.contains("Revoke the token"), "{unasked}");
+    site.run_ok(&["token", "revoke", &revoked, "--yes"]);
     assert!(refusal(&revoked).contains("was revoked"));
     assert!(!folder.join("refused").exists(), "a refused token leaves no files");
 
@@ -66,7 +65,7 @@ fn each_role_joins_with_a_token_and_a_permit_works_once() {
 
     // The validator has joined before the second super, and must find it when it leads.
     let first = site.run_ok(&["key", "show"]);
-    site.run_ok(&["cluster", "remove", first.trim()]);
+    site.run_ok(&["cluster", "remove", first.trim(), "--yes"]);
     let second = run_ok(&folder.join("super-2"), &["key", "show"]);
     let config = config::load(&folder.join("val/node.toml"), &[]).unwrap();
     until("the new leader", || {
@@ -244,7 +243,7 @@ fn a_follower_moves_with_its_key_and_returns_without_it() {
     let before = wait_until_paid(&site.api, "anna");
     run_ok(folder, &["key", "new", "owner.key"]);
     // The config beside the key leads to the super.
-    run_ok(folder, &["owner", "set", "--key", "anna/node.key", "--owner-key", "owner.key"]);
+    run_ok(folder, &["owner", "set", "--key", "anna/node.key", "--owner-key", "owner.key", "--yes"]);
     follower.stop();
 
     std::fs::create_dir(folder.join("moved")).unwrap();
@@ -254,7 +253,7 @@ fn a_follower_moves_with_its_key_and_returns_without_it() {
     follower.stop();
 
     run_ok(folder, &["join", &token, "--dir", "new", "--rest", &address(), "--no-run"]);
-    let replace = ["owner", "replace-key", "moved", "--owner-key", "../owner.key", "--new-key", "node.key"];
+    let replace = ["owner", "replace-key", "moved", "--owner-key", "../owner.key", "--new-key", "node.key", "--yes"];
     assert!(run_ok(&folder.join("new"), &replace).contains("start the node at once"));
     let _follower = Process::start("new", &folder.join("new"), &["run"]);
     assert_eq!(wait_until_paid_again(&site.api, "new")["joined_round"], before["joined_round"]);

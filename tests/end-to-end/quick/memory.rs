@@ -21,7 +21,7 @@ fn ban_slot(site: &Site) -> Value {
 
 /// Runs a command that must succeed, and waits for the first round of a policy that it may have scheduled.
 fn change(site: &Site, arguments: &[&str]) -> String {
-    let (code, text) = operate(site, arguments);
+    let (code, text) = operate(site, &[arguments, &["--yes"]].concat());
     assert_eq!(code, 0, "{text}");
     let has_decided =
         |slot: &Value| slot["scheduled"].is_null() && slot["memory"]["present"]["updated_round"].is_null();
@@ -45,9 +45,10 @@ fn every_entrance_says_which_memory_a_policy_gets() {
     for text in [stage(larger, "--dry-run"), stage(larger, "--wait")] {
         assert!(text.contains("its memory starts empty") && text.contains(UNUSED), "{text}");
     }
+    let (code, text) = operate(&site, &["policy", "activate", "misbehave"]);
+    assert!(code == 2 && text.contains("Activate the policy despite the warning?"), "{text}");
     let text = change(&site, &["policy", "activate", "misbehave"]);
     assert!(text.contains("its memory starts empty") && text.contains(UNUSED), "{text}");
-    assert!(text.contains("Activate the policy despite the warning?"), "{text}");
 
     wait_for_memory(&site);
     let text = change(&site, &["policy", "rollback", "ban"]);

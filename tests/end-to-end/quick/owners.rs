@@ -77,7 +77,6 @@ fn maintenance_spares_a_dead_node_and_its_later_ban_reaches_owner_and_operator()
     site.run_ok(&["objections", "accept", "mine", "--reason", "just this once"]);
     wait_for_hook("had its objection accepted: just this once");
 
-    assert_eq!(run_err(&mine.folder, &["retire", "--key", "node.key", "--api", api]).0, 2);
     as_owner(&["retire", "--yes"]);
     // The first start learns it from the super, and the second from the data folder.
     for asks_a_super in [true, false] {
@@ -108,33 +107,33 @@ fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_o
     let owner = offline("key new cold.key").trim().to_owned();
     let wallet = || get(api, &format!("/v1/accounts/{owner}"))["wallet"].as_i64().unwrap();
 
-    online("owner set --key f-1/node.key --owner-key cold.key");
+    online("owner set --key f-1/node.key --owner-key cold.key --yes");
     online(&format!("owner set --key f-2/node.key --owner-key {owner} --sign-only set.json"));
-    assert!(refusal("submit set.json").contains(&format!("lacks the signature of {owner}")));
-    offline("sign set.json --key cold.key");
-    assert!(online("submit set.json").contains(&format!("f-2 now belongs to {owner}")));
+    assert!(refusal("submit set.json --yes").contains(&format!("lacks the signature of {owner}")));
+    offline("sign set.json --key cold.key --yes");
+    assert!(online("submit set.json --yes").contains(&format!("f-2 now belongs to {owner}")));
     assert_eq!(online(&format!("owner nodes {owner}")).lines().count(), 3);
 
     // Without a network the command cannot know the owner, so it is the super that refuses.
     let cluster = get(api, "/v1/status")["cluster"].as_str().unwrap().to_owned();
     offline(&format!("claim --key f-1/node.key --amount all --cluster {cluster} --sign-only node.json"));
-    for line in ["submit node.json", "retire --key f-1/node.key --yes"] {
+    for line in ["submit node.json --yes", "retire --key f-1/node.key --yes"] {
         let text = refusal(line);
         assert!(text.contains("[wrong_signer]") && text.contains(&owner), "{text}");
     }
 
     online(&format!("claim --owner-key {owner} --amount all --sign-only claims.json"));
-    assert_eq!(offline("sign claims.json --key cold.key").matches("Claim all earned points").count(), 2);
-    let unasked = String::from_utf8(run(folder, &["submit", "claims.json", "--api", api]).stderr).unwrap();
-    assert!(unasked.contains("--yes") && unasked.contains("Submit 2 signed requests?"), "{unasked}");
+    assert_eq!(offline("sign claims.json --key cold.key --yes").matches("Claim all earned points").count(), 2);
+    assert!(refusal("submit claims.json").contains("Submit 2 signed requests?"));
+    online("submit claims.json --yes");
     let paid = wallet();
     wait_for_rounds(api, 1);
-    online("submit claims.json");
+    online("submit claims.json --yes");
     assert!(paid > 0 && wallet() == paid, "the file pays once");
 
     let (mine, follower) = followers.remove(0);
     let before = find_member(api, "f-1").unwrap();
-    online("owner replace-key f-1 --owner-key cold.key --new-key new.key");
+    online("owner replace-key f-1 --owner-key cold.key --new-key new.key --yes");
     let new_key = offline("key show new.key").trim().to_owned();
     follower.wait_for_line("the refusal", |line| line.contains("key_replaced") && line.contains(&new_key));
     follower.kill();

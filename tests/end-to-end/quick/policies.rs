@@ -133,7 +133,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     }
     std::fs::write(site.folder.join("good.csv"), lines).unwrap();
     let before = find_member(&site.api, "f-1").unwrap()["earned"].as_i64().unwrap();
-    site.run_ok(&["compensate", "good.csv"]);
+    site.run_ok(&["compensate", "good.csv", "--yes"]);
     assert!(find_member(&site.api, "f-1").unwrap()["earned"].as_i64().unwrap() >= before + 50);
     assert!(start < last);
     assert_accounts_balance(&site.api);

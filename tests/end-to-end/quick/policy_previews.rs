@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 fn activate(site: &Site, slot: &str, component: &str, config: &Value) -> String {
     let text = config.to_string();
-    let output = site.run_ok(&["policy", "stage", slot, component, "--policy-config", &text, "--activate"]);
+    let output = site.run_ok(&["policy", "stage", slot, component, "--policy-config", &text, "--activate", "--yes"]);
     until("the new config", || {
         (get(&site.api, "/v1/policies")["slots"][slot]["active"]["config"] == *config).then_some(())
     });
@@ -36,7 +36,9 @@ fn the_active_policy_differs_from_itself_in_nothing_in_any_slot() {
     seal_record(&steady, "[1]");
     wait_for_rounds(&site.api, 2);
 
-    for slot in ["reward", "ban", "signing"] {
+    for (slot, component) in
+        [("reward", "builtin:reward-flat"), ("ban", "builtin:ban-strikes"), ("signing", "builtin:sign-basic")]
+    {
         let answer: Value =
             serde_json::from_str(&site.run_ok(&["policy", "stage", slot, "--dry-run", "--json"])).unwrap();
         if slot == "signing" {
@@ -47,7 +49,7 @@ fn the_active_policy_differs_from_itself_in_nothing_in_any_slot() {
             assert!(differences["rounds"].as_u64() > Some(0) && differences["rounds_otherwise"] == 0, "{answer}");
         }
 
-        let text = site.run_ok(&["policy", "stage", slot, "--policy-config", "{}", "--dry-run"]);
+        let text = site.run_ok(&["policy", "stage", slot, component, "--policy-config", "{}", "--dry-run"]);
         assert!(text.contains("the config leaves out `"), "{slot}: {text}");
     }
 }

@@ -131,7 +131,7 @@ fn unsupported_version_closes_the_stream_without_strikes() {
     let process = follower.start();
     wait_until_paid(&site.api, "old");
     let from = last_round(&site.api);
-    site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.7, <0.9"]);
+    site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.7, <0.9", "--yes"]);
     let line = process.wait_for_line("the accepted versions", |line| line.contains("the cluster accepts"));
     assert!(line.contains(">=0.7, <0.9") && line.contains("outdated"), "{line}");
     until("its stream to be closed", || (find_member(&site.api, "old")?["connected"] == false).then_some(()));
@@ -141,7 +141,7 @@ fn unsupported_version_closes_the_stream_without_strikes() {
     let queue = run_ok(&site.folder, &["queue", "--api", &site.api]);
     assert!(queue.contains("accepts only versions >=0.7, <0.9, which excludes 1 node"), "{queue}");
 
-    site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.1, <0.2"]);
+    site.run_ok(&["cluster", "set", "cluster.accept_versions", ">=0.1, <0.2", "--yes"]);
     wait_until_paid_again(&site.api, "old");
     assert_no_strike(&site.api, "old", from..);
 }

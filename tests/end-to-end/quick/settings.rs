@@ -8,9 +8,9 @@ use cluster::kit::{
 use kernel::base::format::format_duration;
 use serde_json::Value;
 
-/// Changes a setting. Without a terminal, the command does not ask for confirmation. Returns its warnings.
+/// Changes a setting. Returns its warnings.
 fn change_setting(site: &Site, key: &str, value: &str) -> String {
-    let output = run(&site.folder, &["cluster", "set", key, value]);
+    let output = run(&site.folder, &["cluster", "set", key, value, "--yes"]);
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success() && out.contains(&format!("{key} = {value} from round ")), "{out}\n{err}");
     err.to_string()

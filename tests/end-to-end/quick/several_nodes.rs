@@ -43,7 +43,7 @@ fn an_owner_declares_and_ends_maintenance_for_several_nodes() {
     let windows = || get(&site.api, "/v1/maintenance")["windows"].as_array().unwrap().len();
     run_ok(folder, &["key", "new", "owner.key"]);
     for name in ["f-1", "f-2"] {
-        run_ok(folder, &words(&signed(&format!("owner set --key {name}/node.key"))));
+        run_ok(folder, &words(&signed(&format!("owner set --key {name}/node.key --yes"))));
     }
 
     // The owner has neither of these nodes.

@@ -109,7 +109,7 @@ fn claim_all_and_object_during_a_ban(supers: &[Site; 3], follower: &Site) {
 
 fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
     let owner = follower.run_ok(&words("key new owner.key"));
-    ask(follower, &supers[0], "owner set --key node.key --owner-key owner.key");
+    ask(follower, &supers[0], "owner set --key node.key --owner-key owner.key --yes");
     ask(follower, &supers[1], "owner payout-address account-1 --owner-key owner.key");
 
     // The thief signs offline, so that the supers refuse the request, and not the command.
@@ -119,7 +119,7 @@ fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
     for (number, theft) in thefts.iter().enumerate() {
         follower.run_ok(&words(&format!("{theft} {offline} theft-{number}.json")));
         for site in supers {
-            let error = refusal(follower, site, &format!("submit theft-{number}.json"));
+            let error = refusal(follower, site, &format!("submit theft-{number}.json --yes"));
             assert!(error.contains("[wrong_signer]"), "{theft}: {error}");
         }
     }
@@ -127,7 +127,7 @@ fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
 
     ask(follower, &supers[0], "claim --owner-key owner.key --amount 5 --node f-1 --sign-only claim.json");
     for site in supers {
-        ask(follower, site, "submit claim.json");
+        ask(follower, site, "submit claim.json --yes");
         assert_eq!(get(&site.api, &format!("/v1/accounts/{}", owner.trim()))["wallet"], 5);
     }
 }

@@ -90,9 +90,8 @@ fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
     wait_until_paid(&site.api, "a");
     let active = || get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"].clone();
 
-    // Without a terminal, the question becomes a warning.
-    let (_, text) = operate(&site, "policy stage reward builtin:work-share --activate --in 7d");
-    assert!(text.contains("would pay nobody") && text.contains("despite the warning?"), "{text}");
+    let (_, text) = operate(&site, "policy stage reward builtin:work-share --activate --in 7d --yes");
+    assert!(text.contains("would pay nobody"), "{text}");
     assert!(!text.contains("memory"), "{text}");
     let (_, text) = operate(&site, "policy rollback reward");
     assert!(text.contains("cancelled the activation of work-share") && text.contains("stays active"), "{text}");
@@ -100,6 +99,7 @@ fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
 
     let (_, text) = operate(&site, "policy activate work-share");
     assert!(text.contains("would pay nobody") && text.contains("despite the warning?"), "{text}");
+    assert_eq!(operate(&site, "policy activate work-share --yes").0, 0);
     wait_for_alert(&site, true);
     assert_eq!(operate(&site, "policy accept reward").0, 0);
     wait_for_alert(&site, false);

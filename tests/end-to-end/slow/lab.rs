@@ -129,6 +129,11 @@ impl Lab {
         self.run_expecting(line, |code, printed| code == 1 && printed.contains(why));
     }
 
+    /// Requires that a command fails because it lacks an option.
+    pub fn misused(&mut self, line: &str, hint: &str) {
+        self.run_expecting(line, |code, printed| code == 2 && printed.contains(hint));
+    }
+
     /// Signs a request without a connection, and requires that the supers refuse it. With a connection, the command
     /// would notice the problem itself, which a thief can avoid.
     pub fn refused_by_supers(&mut self, request: &str, why: &str) {
@@ -139,7 +144,7 @@ impl Lab {
 
     fn run_expecting(&mut self, line: &str, is_expected: impl Fn(i32, &str) -> bool) -> String {
         let (code, printed) = repeat_during_elections(
-            || self.shell.run_line(line),
+            || self.shell.run_and_agree(line),
             |(code, printed)| (*code != 0).then(|| printed.clone()),
         );
         assert!(is_expected(code, &printed), "`{line}` ended with {code}:\n{printed}");

@@ -153,6 +153,15 @@ impl Shell {
         }
     }
 
+    /// Like [`Self::run_line`], for a person who answers a question with `y`. This shell has no terminal, so a command
+    /// that would ask is repeated with `--yes`.
+    pub fn run_and_agree(&mut self, line: &str) -> (i32, String) {
+        match self.run_line(line) {
+            (2, printed) if printed.contains("no terminal") => self.run_line(&format!("{line} --yes")),
+            result => result,
+        }
+    }
+
     /// Runs a command line that must succeed. Returns its output.
     pub fn run_ok(&mut self, line: &str) -> String {
         let (code, printed) = self.run_line(line);

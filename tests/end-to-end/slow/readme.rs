@@ -368,7 +368,7 @@ fn all_commands_in_the_docs_work() {
             }
             prepare_for(shell, line);
             let (code, printed) =
-                if line.starts_with("pingward demo") { run_demo(shell, line) } else { shell.run_line(line) };
+                if line.starts_with("pingward demo") { run_demo(shell, line) } else { shell.run_and_agree(line) };
             if line.starts_with("pingward policy build") && printed.contains("rustup target add") {
                 has_wasm_target = false;
                 skipped.push(line.to_string());

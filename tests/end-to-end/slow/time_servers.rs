@@ -99,7 +99,7 @@ fn only_the_right_time_server_is_paid_and_listed() {
     }
 
     wait_for_preview(site, "2 of 3 nodes");
-    let enforced = run_with_leader(&site.folder, &["cluster", "set", "checks.mode", "enforce"]);
+    let enforced = run_with_leader(&site.folder, &["cluster", "set", "checks.mode", "enforce", "--yes"]);
     let warning = String::from_utf8_lossy(&enforced.stderr);
     assert!(enforced.status.success() && warning.contains("2 of 3 nodes"), "{warning}");
     let earned = |name| until(name, || find_member(api, name)?["earned"].as_i64());

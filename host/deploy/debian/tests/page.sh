@@ -32,13 +32,14 @@ on() {
     blocks_run[$heading $block]=1
 }
 
-# Usage: restore_step MACHINE COMMAND
-# Runs a command that the pages about restores give, as a line of a block or within a sentence.
+# Usage: restore_step MACHINE COMMAND [--yes]
+# Runs a command that the pages about restores give, as a line of a block or within a sentence. `--yes` stands for the
+# reader's answer to its question.
 restore_step() {
     local machine=$1 command=$2 pages=("$manual/restore.md" "$manual/reference/restores.md")
     grep -qxF "$command" "${pages[@]}" || grep -qF "\`$command\`" "${pages[@]}" || return
     echo "$SECONDS s, machine $machine: $command"
-    run_in_shell "$machine" "$command"
+    run_in_shell "$machine" "$command ${3:-}"
 }
 
 has_run_all_blocks() { [ ${#blocks_run[@]} = "$(grep -c '^```.' "$page")" ]; }

@@ -118,7 +118,7 @@ def scale_up():
 
 def scale_down():
     for last in 4, 3:
-        first_super().exec(f"cluster remove ward-super-{last} --reason smaller")
+        first_super().exec(f"cluster remove ward-super-{last} --reason smaller --yes")
         VALUES["supers"]["replicas"] = last
         assert upgrade() == []
         read("/v1/validators/keys", lambda it: f"ward-super-{last}" not in str(it))

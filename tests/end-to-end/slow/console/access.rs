@@ -169,7 +169,7 @@ fn a_replaced_key_leads_to_its_successor(tab: &mut Tab, network: &Network, key: 
     tab.unfold("Keys");
     tab.see(".facts", owner);
     let next = network.new_key("next.key");
-    network.submit(&format!("owner replace-key {key} --owner-key owner.key --new-key next.key"));
+    network.submit(&format!("owner replace-key {key} --owner-key owner.key --new-key next.key --yes"));
     tab.see(".notice", &format!("The key {} was replaced", &key[..8]));
     tab.see(".page-head", &next[..8]);
     tab.unfold("Keys");
@@ -192,7 +192,7 @@ fn an_operator_expels_and_is_revoked(tab: &mut Tab, network: &Network) {
     tab.see("tr", "adaon super-1pay more");
     tab.assert_no_problems(&[]);
 
-    network.run("operators revoke otto");
+    network.run("operators revoke otto --yes");
     tab.see(".sign-in [role=alert]", "revoked");
     tab.wait_for("sessionStorage.length === 0 && !document.querySelector('table')");
     tab.assert_no_problems(&["status of 403", "net::ERR_"]);

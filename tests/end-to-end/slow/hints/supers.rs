@@ -34,7 +34,7 @@ pub fn a_lost_super_is_replaced() {
 
     // The second loss includes the key.
     replacement.kill();
-    operate(&site, &command(&alert, "cluster remove", &[]));
+    operate(&site, &[command(&alert, "cluster remove", &[]), vec!["--yes"]].concat());
     for file in ["node.key", "node.key.cluster"] {
         fs::remove_file(lost.folder.join(file)).unwrap();
     }
@@ -123,7 +123,7 @@ pub fn an_overloaded_super_gets_longer_rounds() {
 
     let alert = wait_for(&site, AlertCode::SuperOverloaded);
     wait_for_hint(&site, AlertCode::RoundsSuspect, "overloaded");
-    operate(&site, &command(&alert, "cluster set", &["6s"]));
+    operate(&site, &[command(&alert, "cluster set", &["6s"]), vec!["--yes"]].concat());
     wait_for_end(&site, AlertCode::SuperOverloaded);
 }
 

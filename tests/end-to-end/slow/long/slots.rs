@@ -41,7 +41,8 @@ fn build(site: &Site, slot: Slot) {
 fn stage(site: &Site, slot: Slot, mistake: &str, option: &str) -> Value {
     let file = format!("{slot}.wasm");
     let config = json!({ "mistake": mistake }).to_string();
-    let printed = site.run_ok(&["policy", "stage", slot.name(), &file, "--policy-config", &config, option, "--json"]);
+    let printed =
+        site.run_ok(&["policy", "stage", slot.name(), &file, "--policy-config", &config, option, "--yes", "--json"]);
     serde_json::from_str(&printed).unwrap()
 }
 

@@ -60,7 +60,8 @@ pub fn a_super_that_forges_is_removed() {
         let forged = || Command::Transfer(testing::transfer(NodeId([9; 32]), part.node, 1, 5, part.group.now_ms()));
         while part.group.propose(forged()).await != Ok(Err(Rejection::Forged)) {}
     });
-    operate(&site, &command(&wait_for(&site, AlertCode::ForgedCommand), "cluster remove", &[]));
+    let alert = wait_for(&site, AlertCode::ForgedCommand);
+    operate(&site, &[command(&alert, "cluster remove", &[]), vec!["--yes"]].concat());
     wait_for_end(&site, AlertCode::ForgedCommand);
 }
 
