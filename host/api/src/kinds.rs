@@ -85,7 +85,7 @@ named_enum! {
         SimilarName = "similar_name",
         NoCutOff = "no_cut_off",
         NoDigest = "no_digest",
-        NoDecimals = "no_decimals",
+        NoAfter = "no_after",
         RoundedToZero = "rounded_to_zero",
         PriceNotKept = "price_not_kept",
         SameAddress = "same_address",

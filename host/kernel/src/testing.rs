@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use crate::base::limits::CHUNK_BYTES;
 use crate::members::owner::{OwnerAction, OwnerRequest};
+use crate::points::payout::PayoutRequest;
 use crate::policies::calls::DecisionInputs;
 use crate::policies::interface::{Description, Policy, Slot};
 use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
@@ -71,6 +72,11 @@ pub fn update_supers(membership_index: u64, supers: Vec<Super>, now_ms: u64) -> 
 /// An operator's decision that came through the admin socket.
 pub fn decision(operation: Operation, reason: &str, now_ms: u64) -> Operate {
     Operate { by: AuthMethod::Socket, reason: reason.into(), now_ms, operation, author: None }
+}
+
+/// The close of a payer whose books agree with `state`.
+pub fn close_payout(state: &State, name: &str, minimum: u64) -> Operation {
+    state.assume_same_books(PayoutRequest::new(name, minimum)).into_operation()
 }
 
 /// A [`decision`] as a command.

@@ -125,7 +125,9 @@ async fn sums_and_payouts_stay_with_their_owner_after_a_new_owner_and_a_new_key(
             .await
             .ok();
     }
-    rig.operate("POST", "/v1/payouts", &json!({ "name": "Jan", "rate": "0.25", "decimals": 2 })).await.ok();
+    rig.operate("POST", "/v1/payouts", &json!({ "name": "Jan", "after": "none", "rate": "0.25", "decimals": 2 }))
+        .await
+        .ok();
     rig.send::<OwnerPayload>(&[50, 51], json!({ "sequence": 3, "node": id(1), "owner": id(51) })).await.ok();
     rig.send::<KeyReplacementPayload>(&[51, 9], json!({ "sequence": 4, "node": id(1), "new_key": id(9) })).await.ok();
     rig.settle_at(&[], rig.group.now_ms() + 60_000).await;

@@ -25,7 +25,9 @@ async fn rig() -> Rig {
 }
 
 async fn close_payout(rig: &Rig) {
-    rig.operate("POST", "/v1/payouts", &json!({ "name": "first", "rate": "0.33", "decimals": 2 })).await.ok();
+    rig.operate("POST", "/v1/payouts", &json!({ "name": "first", "after": "none", "rate": "0.33", "decimals": 2 }))
+        .await
+        .ok();
 }
 
 /// Names the current month, so that the period does not depend on the time of a request.

@@ -25,7 +25,7 @@ async fn rig() -> Rig {
         let fields = json!({ "sequence": 2, "node": id(node), "address": format!("account-{node}") });
         rig.send::<PayoutAddressPayload>(&[signer], fields).await.ok();
     }
-    rig.operate("POST", "/v1/payouts", &json!({ "name": "jan" })).await.ok();
+    rig.operate("POST", "/v1/payouts", &json!({ "name": "jan", "after": "none" })).await.ok();
     rig
 }
 

@@ -13,7 +13,7 @@ use kernel::members::owner::maintenance::Window;
 use kernel::policies::interface::Slot;
 use kernel::replay::shadow::RoundDifference;
 use kernel::round::Presence;
-use kernel::{Amount, Claimed, ClusterEvent, Digest, MemberStatus, Operation, Points, RoundId, Standing, Term};
+use kernel::{Amount, Claimed, ClusterEvent, Digest, MemberStatus, Points, RoundId, Standing, Term};
 use serde_json::{Value, json};
 use test_support::openapi::{check_value, described_content, schema};
 use wire::message::{CheckLine, FollowerStatus, OwnChecks};
@@ -227,7 +227,7 @@ async fn the_data_of_every_event_matches_its_schema() {
     assert!(rig.operate("PUT", "/v1/settings", &settings).await.status.is_success());
     let class = format!("/v1/nodes/{node}/class");
     assert!(rig.operate("PUT", &class, &json!({ "class": 2 })).await.status.is_success());
-    rig.decide(Operation::ClosePayout { name: "may".into(), minimum: 1 }).await;
+    rig.close_payout("may").await;
     rig.publish();
 
     // Events that this rig does not cause.

@@ -2,7 +2,6 @@
 
 use api::events::EventKind;
 use api::payload::{OwnerPayload, PayoutAddressPayload};
-use kernel::Operation;
 use serde_json::{Value, json};
 
 use super::owner_keys::check_misuse;
@@ -53,7 +52,7 @@ async fn a_payout_is_an_event_and_a_change() {
     let mut rig = Rig::new().await.with_followers(2).await;
     rig.send::<PayoutAddressPayload>(&[1], fields(1, ADDRESS)).await.ok();
     rig.settle(&[]).await;
-    rig.decide(Operation::ClosePayout { name: "2026-11".into(), minimum: 1 }).await;
+    rig.close_payout("2026-11").await;
     let event = last_event(&mut rig, EventKind::Payout);
     assert_eq!(json!([event["name"], event["members"], event["points"]]), json!(["2026-11", 1, 10]));
     let change = rig.read("/v1/changes?topic=points").await["changes"][0].clone();

@@ -4,6 +4,7 @@ use api::payload::{ClaimPayload, PayoutAddressPayload};
 use api::text::format_utc;
 use axum::http::StatusCode;
 use kernel::FeatureLevel;
+use kernel::points::payout::PayoutRequest;
 use serde_json::{Value, json};
 
 use super::earnings::three_days;
@@ -33,7 +34,11 @@ fn share(members: u64, points: i64) -> Value {
     json!({ "members": members, "points": points })
 }
 
-async fn close(rig: &Rig, body: Value) -> Answer {
+/// Closes a payout as a payer whose books agree with the cluster, unless the body has its own `after`.
+async fn close(rig: &Rig, mut body: Value) -> Answer {
+    if body.get("after").is_none() {
+        body["after"] = json!(rig.group.read(|state| state.assume_same_books(PayoutRequest::default()).after));
+    }
     rig.operate("POST", "/v1/payouts", &body).await
 }
 
@@ -81,6 +86,49 @@ async fn a_payout_is_previewed_and_closed_only_once() {
 }
 
 #[tokio::test]
+async fn a_close_must_name_the_last_payout_and_only_a_wrong_name_reveals_it() {
+    let rig = rig().await;
+    close(&rig, json!({ "name": "january", "after": "none" })).await.ok();
+    close(&rig, json!({ "name": "february", "after": "January" })).await.ok();
+    let before = rig.read("/v1/payouts").await;
+
+    let missing = close(&rig, json!({ "name": "april", "after": null })).await;
+    assert!(missing.code() == "after_missing" && !missing.text.contains("february"), "{}", missing.text);
+    let shown = preview(&rig, json!({ "name": "april", "after": null })).await;
+    assert_eq!(column(&shown["warnings"], "code"), json!(["empty", "no_after"]));
+
+    for dry_run in [true, false] {
+        // The cut-off is wrong too, but the books matter more.
+        let body = |after| json!({ "name": "april", "after": after, "until": "2020-01", "dry_run": dry_run });
+        let outdated = close(&rig, body("none")).await;
+        assert!(
+            outdated.code() == "after_outdated" && outdated.text.contains("january, february"),
+            "{}",
+            outdated.text
+        );
+        let unknown = close(&rig, body("march")).await;
+        assert_eq!(unknown.code(), "after_unknown");
+        for part in ["may have lost", "restore a backup", "field until", "send nothing"] {
+            assert!(unknown.text.contains(part), "{}", unknown.text);
+        }
+    }
+
+    for after in [json!(null), json!("none"), json!("march")] {
+        assert_eq!(close(&rig, json!({ "name": "february", "after": after })).await.ok()["repeated"], true);
+    }
+    assert_eq!(rig.read("/v1/payouts").await, before);
+}
+
+#[tokio::test]
+async fn during_an_upgrade_the_last_payout_is_optional_but_never_ignored() {
+    let rig = Rig::at_level(FeatureLevel(14)).await;
+    assert_eq!(column(&preview(&rig, json!({ "name": "a" })).await["warnings"], "code"), json!(["empty"]));
+    close(&rig, json!({ "name": "a", "after": null })).await.ok();
+    assert_eq!(close(&rig, json!({ "name": "c", "after": "b" })).await.code(), "after_unknown");
+    close(&rig, json!({ "name": "b", "after": "a" })).await.ok();
+}
+
+#[tokio::test]
 async fn payouts_and_their_rows_have_pages_and_a_file() {
     let rig = rig().await;
     for name in ["a", "b", "c"] {
@@ -119,8 +167,12 @@ async fn an_invalid_payout_is_refused_also_in_a_preview() {
         (json!({ "name": "x".repeat(65) }), "name"),
         (json!({ "name": "a", "minimum": -1 }), "minimum"),
         (json!({ "name": "a", "minimum": i64::MAX }), "minimum"),
-        (json!({ "name": "a", "rate": "1,5" }), "rate"),
-        (json!({ "name": "a", "rate": "0" }), "rate"),
+        (json!({ "name": "a", "rate": "1,5", "decimals": 2 }), "rate"),
+        (json!({ "name": "a", "rate": "1" }), "decimals"),
+        (json!({ "name": "a", "budget": "1" }), "decimals"),
+        (json!({ "name": "None" }), "name"),
+        (json!({ "name": "a", "after": "" }), "after"),
+        (json!({ "name": "a", "rate": "0", "decimals": 2 }), "rate"),
         (json!({ "name": "a", "rate": "1", "budget": "1" }), "budget"),
         (json!({ "name": "a", "budget": "0.001", "decimals": 2 }), "budget"),
         (json!({ "name": "a", "budget": "1", "decimals": 31 }), "decimals"),
@@ -209,8 +261,9 @@ async fn a_preview_warns_of_likely_mistakes() {
     let rig = rig().await;
     let warnings = async |body| column(&preview(&rig, body).await["warnings"], "code");
     assert_eq!(warnings(json!({ "name": "a", "rate": "0.1", "decimals": 2 })).await, json!([]));
-    let codes = json!(["price_not_kept", "rounded_to_zero", "no_decimals"]);
-    assert_eq!(warnings(json!({ "name": "a", "budget": "2" })).await, codes);
+    let codes = json!(["price_not_kept", "rounded_to_zero"]);
+    assert_eq!(warnings(json!({ "name": "a", "budget": "2", "decimals": 0 })).await, codes);
+    assert_eq!(warnings(json!({ "name": "a", "rate": "0.002", "decimals": 0 })).await, json!(["empty"]));
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));
 
@@ -317,7 +370,7 @@ async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period
     };
     set_address(&rig, 1, 1, "closed").await;
     for _ in 0..2 {
-        let body = json!({ "name": "a", "until": first });
+        let body = json!({ "name": "a", "after": "none", "until": first });
         let closed = super::idempotency::send(&rig.router, "key", ("POST", "/v1/payouts"), &body).await.ok();
         assert_eq!(closed["repeated"], false, "a repeat with its key gets the first answer");
     }

@@ -29,7 +29,7 @@ async fn measure(rig: &Rig) -> (Value, Vec<String>) {
 async fn a_young_history_is_complete_and_has_no_warning() {
     let rig = rig_after(10, 1 << 20).await;
     assert_eq!(rig.read("/v1/status").await["history"], Value::Null, "it is not measured yet");
-    rig.operate("POST", "/v1/payouts", &json!({ "name": "first" })).await.ok();
+    rig.operate("POST", "/v1/payouts", &json!({ "name": "first", "after": "none" })).await.ok();
     let (history, alerts) = measure(&rig).await;
     let shown = json!([history["complete"], history["rounds"], history["duration_ms"], history["warning"], alerts]);
     assert_eq!(shown, json!([true, 10, 100_000, null, []]));

@@ -230,6 +230,10 @@ impl Rig {
         self.propose(testing::raise_level(level, self.group.now_ms())).await;
     }
 
+    pub async fn close_payout(&self, name: &str) -> Reply {
+        self.decide(self.group.read(|state| kernel::testing::close_payout(state, name, 1))).await
+    }
+
     pub async fn decide(&self, operation: Operation) -> Reply {
         self.propose(self.decision(operation)).await
     }

@@ -5,7 +5,7 @@ use clap::Args;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::payout::rows_digest;
 use kernel::signed_requests::Proof;
-use kernel::{AuthMethod, Command, Join, Operate, Operation};
+use kernel::{AuthMethod, Command, Join, Operate};
 use serde_json::json;
 use store::{Disk, Store};
 
@@ -42,7 +42,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         (0..ROUNDS).try_for_each(|_| plain.time(|| round(&mut cluster)))?;
         let earned: i64 = cluster.state.members.values().map(|member| member.hot.earned.0).sum();
         let (name, now_ms) = (format!("payout-{number}"), cluster.now_ms);
-        let operation = Operation::ClosePayout { name: name.clone(), minimum: 1 };
+        let operation = kernel::testing::close_payout(&cluster.state, &name, 1);
         let close = Operate { by: AuthMethod::Token, reason: String::new(), now_ms, operation, author: None };
         both.time(|| {
             apply.time(|| cluster.apply(Command::Operate(close)))?;

@@ -79,6 +79,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let mut followers = followers.collect::<Result<VecDeque<_>>>()?;
 
     println!("mean memory of each super without its code, and its open files");
+    let mut last_payout = String::from("none");
     let (began, mut joins, mut periods) = (Instant::now(), 0_u32, Vec::new());
     let mut turns = supers.iter().zip(&validators).cycle();
     for period in 0..options.purges {
@@ -94,7 +95,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
             drop(stop);
             followers.push_back(start_follower(options.count + joins, &supers, port, &events)?);
             if joins.is_multiple_of(JOINS_PER_PAYOUT) {
-                retry("a payout", || node.send("/v1/payouts", &json!({ "name": format!("p{joins}") }).to_string()))?;
+                let after = std::mem::replace(&mut last_payout, format!("p{joins}"));
+                let payout = json!({ "name": last_payout, "after": after }).to_string();
+                retry("a payout", || node.send("/v1/payouts", &payout))?;
                 retry("a removal", || node.send("/v1/nodes/remove", r#"{"absent_days":0}"#))?;
                 READS.iter().try_for_each(|route| retry(route, || node.json(&format!("/v1/{route}")).map(drop)))?;
                 retry("metrics", || node.queue())?;

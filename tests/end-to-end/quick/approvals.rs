@@ -76,7 +76,9 @@ fn an_approver_of_a_private_network_sees_the_rows_and_a_changed_row_waits() {
     let alice = run("key new alice.key");
     run(&format!("policy approvers set --threshold 1 alice={} --require payouts --key alice.key", alice.trim()));
     let request = |name: &str| {
-        assert!(run_err(&site.folder, &["payout", "close", name, "--yes"]).1.contains("not_approved"));
+        assert!(
+            run_err(&site.folder, &["payout", "close", name, "--after", "none", "--yes"]).1.contains("not_approved")
+        );
         json("policy approvers")["requests"].as_array().unwrap().last().unwrap()["number"].to_string()
     };
     let (first, second) = (request("march"), request("march-b"));
@@ -93,7 +95,7 @@ fn an_approver_of_a_private_network_sees_the_rows_and_a_changed_row_waits() {
     run_ok(folder.path(), &approve(&first, "alice.key", "--yes").each_ref().map(String::as_str));
 
     set_address(&followers[1], "account-3");
-    let closed = run("payout close march --yes");
+    let closed = run("payout close march --after none --yes");
     assert!(closed.contains("not paid, because they have changed") && closed.contains("to 1 node;"), "{closed}");
     let rows = json("payout show march")["rows"].as_array().unwrap().clone();
     let paid: Vec<_> = rows.iter().filter(|row| row["returned"] == false).map(|row| &row["address"]).collect();

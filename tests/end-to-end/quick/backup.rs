@@ -191,7 +191,7 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     wait_for_round(&site.api, last_round(&site.api) + 2);
     node.kill();
     site.run_ok(&["cluster", "set", "cluster.admission", "invited", "--reason", "a test", "--yes"]);
-    site.run_ok(&["payout", "close", "march", "--yes"]);
+    site.run_ok(&["payout", "close", "march", "--after", "none", "--yes"]);
     let rows = get(&site.api, "/v1/payouts/march/rows")["rows"].clone();
     let earnings = || json(&site, &["earnings", "follower-1", "--api", &site.api]).to_string();
 
@@ -209,7 +209,7 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     assert_eq!((&member["node"], &member["earned"]), (&rows[0]["node"], &0.into()));
     assert!(earnings().contains("march"), "{}", earnings());
 
-    let (code, text) = run_err(&site.folder, &["payout", "close", "april", "--yes"]);
+    let (code, text) = run_err(&site.folder, &["payout", "close", "april", "--after", "march", "--yes"]);
     assert!(code == 1 && text.contains("cluster confirm-restore"), "{code}: {text}");
     let listed = site.run_ok(&["cluster", "confirm-restore", "--dry-run"]);
     for line in ["payouts (1):\n    march: ", "key replacements (1)", "cluster.admission = invited", "is not confirmed"]
@@ -222,7 +222,7 @@ fn an_older_backup_pays_no_month_twice_and_keeps_the_network_closed() {
     std::fs::rename(follower.folder.join("new.key"), follower.folder.join("node.key")).unwrap();
     let _node = follower.start();
     wait_until_paid_again(&site.api, "follower-1");
-    site.run_ok(&["payout", "close", "april", "--yes"]);
+    site.run_ok(&["payout", "close", "april", "--after", "march", "--yes"]);
     let audit = json(&site, &["audit"]);
     assert_eq!((&audit["result"], &audit["payouts"], &audit["restores"]), (&"confirmed".into(), &2.into(), &1.into()));
 }

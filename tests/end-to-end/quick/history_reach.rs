@@ -34,7 +34,7 @@ fn a_limit_that_cannot_hold_a_payout_period_is_reported_before_the_loss() {
 
     let running = site.start();
     wait_for_round(&site.api, 8);
-    site.run_ok(&["payout", "close", "first"]);
+    site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
     let status = wait_for_status(&site, "the limit holds about");
     assert!(status.contains("complete, ") && !status.contains("history.max_bytes"), "{status}");
     let findings = doctor(&site);

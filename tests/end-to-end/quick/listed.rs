@@ -227,7 +227,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     assert!(ok("nodes verify mine --yes").contains("nothing changed"));
     wait_until_paid(api, "mine");
     as_owner("owner payout-address account-1");
-    ok("payout close first --yes");
+    ok("payout close first --after none --yes");
     let payout = ok("payout export first --config node.toml");
     assert!(payout.contains("account-1") && member("other")["earned"] == 0, "{payout}");
 

@@ -55,7 +55,7 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     running.kill();
     copy_data(&site);
     let running = site.start();
-    site.run_ok(&words("payout close january --yes"));
+    site.run_ok(&words("payout close january --after none --yes"));
     wait_until_checked(&validator, last_round(&site.api) + 1);
     let status = validator.run_ok(&["status", "--config", "node.toml"]);
     assert!(status.contains("checked round") && status.contains("sign-basic"), "{status}");
@@ -70,7 +70,9 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     let checking = validator.start();
 
     until("the hold", || alerts(&site).contains("restore_unconfirmed").then_some(()));
-    assert!(run_err(&site.folder, &words("payout close february --yes")).1.contains("may be paid already"));
+    assert!(
+        run_err(&site.folder, &words("payout close february --after january --yes")).1.contains("may be paid already")
+    );
     assert!(site.run_ok(&words("cluster confirm-restore --dry-run")).contains("validator v-1"));
     assert!(run_err(&site.folder, &words("cluster confirm-restore --yes")).1.contains("--replace"));
     assert!(site.run_ok(&["audit"]).contains("lost rounds"));
@@ -85,7 +87,7 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     site.run_ok(&words("cluster restore --replace"));
     let _running = site.start();
     site.run_ok(&words("cluster confirm-restore --yes"));
-    site.run_ok(&words("payout close february --yes"));
+    site.run_ok(&words("payout close february --after january --yes"));
     until("the refusal", || try_get(&validator.api, "/v1/status")?["alerts"].to_string().find("restored since"));
 
     checking.stop();
@@ -249,7 +251,7 @@ fn an_edited_compensation_pays_only_its_new_line_and_the_audit_names_the_receive
     assert!(repeated.contains("lost.csv:2: f-1: ") && repeated.contains("got 100000 points"), "{repeated}");
     assert!(site.run_ok(&words("changes --node f-1")).contains("this node: 100000 points"));
 
-    site.run_ok(&words("payout close january --rate 2 --yes"));
+    site.run_ok(&words("payout close january --after none --rate 2 --decimals 0 --yes"));
     let payout = get(&site.api, "/v1/payouts")["payouts"][0].take();
     let report: Value = serde_json::from_str(&site.run_ok(&words("audit --json"))).unwrap();
     assert_eq!((&report["grants"][0]["name"], &report["points"]["grants"]), (&"f-1".into(), &100_037.into()));
@@ -267,7 +269,7 @@ fn a_rejected_folder_is_never_chosen_and_the_audit_names_the_loss() {
     site.run_ok(&words("cluster backup before"));
     fs::write(site.folder.join("wrong.csv"), "f-1,1000000,1,a mistake\n").unwrap();
     site.run_ok(&words("compensate wrong.csv --yes"));
-    site.run_ok(&words("payout close january --yes"));
+    site.run_ok(&words("payout close january --after none --yes"));
     running.stop();
 
     site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"{}\"\n", site.grpc));
@@ -342,7 +344,7 @@ fn a_backup_of_the_empty_cluster_ends_no_alert_and_the_right_one_names_its_payou
     let folder = tempfile::tempdir().unwrap();
     let (site, running) = start_super(folder.path(), "");
     let _payee = start_payee(&site);
-    site.run_ok(&words("payout close january --yes"));
+    site.run_ok(&words("payout close january --after none --yes"));
     site.run_ok(&words("cluster backup real"));
     let real = get(&site.api, "/v1/status")["cluster"].take();
 

@@ -76,7 +76,7 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     {
         follower.run_ok(&words(&format!("{line} --config node.toml --api {}", first.api)));
     }
-    first.run_ok(&words("payout close january --yes"));
+    first.run_ok(&words("payout close january --after none --yes"));
     get(&second.api, "/v1/payouts/january");
     // One super has the decisions in its history, and the other one in its log.
     running.pop().unwrap().stop();
@@ -116,7 +116,7 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     wait_until_paid_again(&alone.api, "f-1");
     assert_no_strike(&alone.api, "f-1", restored_round + 1..);
 
-    let close = words("payout close february --yes");
+    let close = words("payout close february --after january --yes");
     let (_, error) = run_err(&alone.folder, &close);
     assert!(error.contains("confirm-restore"), "{error}");
     alone.run_ok(&words("cluster confirm-restore --yes --force"));

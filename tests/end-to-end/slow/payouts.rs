@@ -60,7 +60,8 @@ fn close_while_the_leader_is_killed(lab: &mut Lab) {
     let leads = |member: &&Value| member["leader"] == true;
     let leader = group["members"].as_array().unwrap().iter().find(leads).unwrap()["name"].as_str().unwrap();
     let survivors: Vec<_> = SUPERS.iter().filter(|name| **name != leader).map(|name| lab.url(name)).collect();
-    let close = |url: &str| format!("pingward payout close 2027-01 --token-file admin.token --api {url}");
+    let close =
+        |url: &str| format!("pingward payout close 2027-01 --after none --yes --token-file admin.token --api {url}");
 
     lab.run(&format!("exec 3< <({} 2>&1); read -r first_line <&3", close(&survivors[0])));
     lab.kill(leader);
@@ -84,7 +85,7 @@ fn close_after_the_last_point(lab: &mut Lab) {
         lab.stop(name);
     }
     lab.wait_for_rounds(3);
-    let close = "pingward payout close 2027-02 --token-file admin.token";
+    let close = "pingward payout close 2027-02 --after 2027-01 --yes --token-file admin.token";
     let preview = lab.json(&format!("{close} --dry-run"))["preview"].take();
     let payout = lab.json(close)["payout"].take();
     assert!(payout["rows"] == 3 && payout["points"] == preview["paid"]["points"], "{payout} after {preview}");
@@ -107,12 +108,20 @@ fn points_paid_once(lab: &mut Lab, name: &str) -> i64 {
     paid
 }
 
-/// `script` provides the terminal. The command must ask although its output goes to a pipe.
+fn wait_for(question: &str) -> String {
+    format!("timeout 60 sh -c 'until grep -qs {question} terminal.log; do sleep 0.1; done'")
+}
+
+/// `script` provides the terminal. The command must ask both questions although its output goes to a pipe.
 fn change_the_address_during_the_question(lab: &mut Lab, address: &str) {
-    let wait = "timeout 60 sh -c 'until grep -qs y/N terminal.log; do sleep 0.1; done'";
     let change = format!("pingward owner payout-address {address} --key solo/node.key >change.log 2>&1");
     let close = "pingward payout close 2027-03 --token-file admin.token | cat";
-    let printed = lab.run(&format!("{{ {wait}; {change}; echo y; }} | script -qfc '{close}' terminal.log"));
+    let printed = lab.run(&format!(
+        "{{ {}; echo 2027-02; {}; {change}; echo y; }} | script -qfc '{close}' terminal.log",
+        wait_for("books"),
+        wait_for("y/N")
+    ));
+    assert!(printed.find("books") < printed.find("2027-02"), "the question suggests a name: {printed}");
     assert!(printed.contains(SOLO_ADDRESS) && printed.contains("nothing was closed"), "{printed}");
 }
 
@@ -125,6 +134,8 @@ fn return_and_pay_again(lab: &mut Lab, points: i64) {
     let closed_ms = number(&lab.json("pingward payout show 2027-02")["payout"]["time_ms"]);
     let until = format!("$(date -u -d @{} +%FT%TZ)", closed_ms / 1_000 + 1);
     let close = format!("pingward payout close 2027-03 --until {until} --rate 2 --decimals 2 --token-file admin.token");
+    lab.misused(&format!("{close} --yes"), "--after NAME");
+    let close = format!("{close} --after 2027-02 --yes");
     lab.wait_for(&close, |_| true);
     let line = json!({ "address": "+4915112345678", "points": points, "nodes": 1, "amount": (2 * points).to_string() });
     assert_eq!(lab.json("pingward payout export 2027-03 --format json"), json!([line]));
@@ -146,7 +157,10 @@ fn every_point_is_paid_out_once_although_the_leader_is_killed() {
     assert_eq!(lab.json("pingward payout list")["total_points"], home + solo);
 
     let export = "pingward payout export 2027-02 --cumulative --format merkle --out-file tree.json";
-    lab.refused(export, SOLO_ADDRESS);
+    lab.misused(export, "--earlier-budget 2027-01=TOKENS");
+    let earlier = lab.json("pingward payout show 2027-01")["payout"]["points"].take();
+    let export = format!("{export} --rate 1 --decimals 0 --earlier-budget 2027-01={earlier}");
+    lab.refused(&export, SOLO_ADDRESS);
     assert_eq!(lab.json(&format!("{export} --ethereum-only"))["left_out"][0]["points"], solo);
     let tree: Value = serde_json::from_slice(&std::fs::read(lab.path("tree.json")).unwrap()).unwrap();
     assert_eq!(tree["values"], json!([{ "value": [HOME_ADDRESS, home.to_string()], "treeIndex": 0 }]));

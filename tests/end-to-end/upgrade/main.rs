@@ -99,7 +99,7 @@ fn close_the_network(old: &Path, site: &Site) {
 fn pay_the_old_follower(site: &Site, follower: &Site) {
     let earned = find_member(&site.api, "old").unwrap()["earned"].as_i64().unwrap();
     follower.run_ok(&["owner", "payout-address", "account-1", "--key", "node.key", "--api", &site.api]);
-    site.run_ok(&["payout", "close", "first", "--yes"]);
+    site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
     let rows = get(&site.api, "/v1/payouts/first/rows");
     let [row] = &rows["rows"].as_array().unwrap()[..] else { panic!("{rows}") };
     assert!(row["address"] == "account-1" && row["points"].as_i64().unwrap() >= earned, "{earned}: {row}");

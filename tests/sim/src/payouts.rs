@@ -1,6 +1,7 @@
 //! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
 //! so it repeats each command until it sees the payout, and sometimes long after. It also returns rows, some of them again.
 
+use kernel::points::payout::{NO_PAYOUT, PayoutRequest};
 use kernel::{Operation, testing};
 
 use crate::random::Draw as _;
@@ -45,8 +46,10 @@ impl World {
 
     fn close_period(&mut self, period: u64) {
         let Some(leader) = self.leader() else { return };
-        let (name, minimum) = (format!("period-{period}"), self.random.one_of(&[0, 0, 60]));
-        let (operation, now_ms) = (Operation::ClosePayout { name, minimum }, self.stamp(leader));
+        let after = period.checked_sub(1).map_or_else(|| NO_PAYOUT.into(), |last| format!("period-{last}"));
+        let terms = PayoutRequest::new(&format!("period-{period}"), self.random.one_of(&[0, 0, 60]));
+        let operation = PayoutRequest { after: Some(after), ..terms }.into_operation();
+        let now_ms = self.stamp(leader);
         self.propose_all(vec![testing::operate(operation, "", now_ms)]);
     }
 }

@@ -120,6 +120,15 @@ codes! {
     BadCutOff "bad_cut_off" 409 "a payout cannot have this cut-off",
         "the time has not come, lies before the end of an earlier payout, or history cannot tell what was earned since",
         "choose another time; nothing was done";
+    AfterMissing "after_missing" 400 "a close must name the last payout in the payer's books",
+        "supers that start from an old disk cannot know which payouts they have lost, but the payer can",
+        "add `--after NAME`, or `--after none` before your first payout; take the name from your own books, and not from the cluster";
+    AfterOutdated "after_outdated" 409 "the cluster has later payouts than the payer's books",
+        "somebody else has closed them, or the books lack them",
+        "look at each with `pingward payout show NAME`, and send it unless it was sent; then name the last one with `--after NAME`";
+    AfterUnknown "after_unknown" 409 "the cluster lacks the last payout in the payer's books",
+        "the name is mistyped, or the cluster has started from an old disk or backup",
+        "check the name; if it is right, restore a backup that has this payout, or else close each lost payout again, oldest first, with `--until TIME` for its cut-off or time and without a minimum or price, and send nothing for it";
     NotInPayout "not_in_payout" 404 "the payout has no row with this address",
         "the address is mistyped, or another payout has it", "`pingward payout show NAME` lists the addresses";
     CrossSite "cross_site" 403 "a browser sent this request from another site",

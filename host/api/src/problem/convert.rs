@@ -255,6 +255,9 @@ impl From<PayoutError> for Problem {
                 Self::new(Code::BadCutOff, format!("until: {detail}; the cluster's time is {}", format_utc(now_ms)))
                     .hint("wait for the end of the period, or choose an earlier time")
             }
+            PayoutError::AfterMissing => Self::new(Code::AfterMissing, detail),
+            PayoutError::AfterUnknown(_) => Self::new(Code::AfterUnknown, detail),
+            PayoutError::AfterOutdated { .. } => Self::new(Code::AfterOutdated, detail),
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
             PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
             PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail).hint(LOST_HISTORY_HINT),

@@ -6,11 +6,13 @@
 /// Each command or option, with what an HTTP client sends instead. A word in braces stands for any word, and the first
 /// matching row applies.
 pub const ROUTES: &[(&str, &str)] = &[
+    ("--after {name}", "field after"),
     ("--decimals {number}", "field decimals"),
     ("--force", "?force=true"),
     ("--owner", "?owner=KEY"),
     ("--read local", "?read=local"),
     ("--remove-others", "field remove_others"),
+    ("--until {time}", "field until"),
     ("pingward accounts", "GET /v1/accounts/{key}"),
     ("pingward accounts {key}", "GET /v1/accounts/{key}"),
     ("pingward approve {number} --key FILE", "POST /v1/change-approvals"),

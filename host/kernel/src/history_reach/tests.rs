@@ -2,7 +2,7 @@ use super::*;
 use crate::points::payout::tests::with_address;
 use crate::signed_requests::tests::id;
 use crate::time::Rewind;
-use crate::{LogIndex, Operation, Reply};
+use crate::{LogIndex, Reply};
 
 const DAY_MS: u64 = 86_400_000;
 /// Rounds of a day.
@@ -112,7 +112,7 @@ fn rounds_that_are_not_in_the_file_yet_count() {
 fn paid_on(days: &[u64], today: u64) -> State {
     let mut world = with_address();
     let mut state = world.state.clone();
-    let reply = world.operate("", Operation::ClosePayout { name: "any".into(), minimum: 0 }).reply;
+    let reply = world.operate("", crate::testing::close_payout(&state, "any", 0)).reply;
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
 
     for (number, day) in (1..).zip(days) {

@@ -143,6 +143,12 @@ impl Price {
         self.decimals.parse(&self.value).ok().filter(|_| self.basis == Basis::Budget)
     }
 
+    /// The fewest points whose amount is not 0; `None` for a budget, and for a rate that [`Price::check`] refuses.
+    pub(crate) fn points_of_one_unit(&self) -> Option<i64> {
+        let (units, points) = self.fraction(1).ok().filter(|(units, _)| self.basis == Basis::Rate && *units > 0)?;
+        i64::try_from(u128::from(points).div_ceil(units)).ok()
+    }
+
     /// The units for some points of a payout of `total` points, rounded down.
     pub fn amount(&self, points: u64, total: u64) -> Result<u128, AmountError> {
         multiply(self.fraction(total)?, points)
@@ -208,7 +214,7 @@ impl Sheet {
         Self { decimals, lines: BTreeMap::new(), last: Due::default(), cumulative: Due::default() }
     }
 
-    /// Adds all rows of the next payout. Without a price, a point is one token. Each payout is rounded with its own
+    /// Adds all rows of the next payout. Without a price, only its points count. Each payout is rounded with its own
     /// decimals, as owners see it, and then converted. So a later one never lowers a cumulative amount.
     /// A returned row gets nothing, and nobody else gets its part of a budget.
     pub fn add(
@@ -231,7 +237,7 @@ impl Sheet {
 
         let fraction = match price {
             Some(price) => price.fraction(total)?,
-            None => (self.decimals.token(), 1),
+            None => (0, 1),
         };
         let from = price.map_or(self.decimals, |price| price.decimals).token();
         let to = self.decimals.token();
@@ -294,6 +300,7 @@ mod tests {
         let rate = price(Basis::Rate, "00.001250", 2);
         assert_eq!((rate.value.as_str(), rate.budget()), ("0.00125", None));
         assert_eq!([7, 8, 8_000].map(|points| rate.amount(points, 0)), [Ok(0), Ok(1), Ok(1_000)]);
+        assert_eq!((rate.points_of_one_unit(), price(Basis::Budget, "1", 0).points_of_one_unit()), (Some(8), None));
         assert_eq!(price(Basis::Budget, "100.00", 2).value, "100");
         assert_eq!(Price::new(Basis::Rate, "0.0", Decimals::new(2)), Err(AmountError::Zero));
         assert_eq!(price(Basis::Rate, "1", 30).check(u64::MAX), Err(AmountError::TooLarge));
@@ -306,7 +313,8 @@ mod tests {
         sheet.add(&rows(&[("b", 5), ("c", 5)]), Some(&price(Basis::Budget, "10", 0)), |at| at == 1).unwrap();
         let amounts: Vec<_> = sheet.lines.values().map(|line| (line.last.amount, line.cumulative.amount)).collect();
         assert_eq!((amounts, sheet.cumulative), (vec![(0, 66), (5, 38)], Due { points: 8, amount: 104 }));
-        let added = Sheet::new(Decimals::new(30)).add(&rows(&[("a", i64::MAX)]), None, |_| false);
+        let rate = price(Basis::Rate, "1", 30);
+        let added = Sheet::new(rate.decimals).add(&rows(&[("a", i64::MAX)]), Some(&rate), |_| false);
         assert_eq!(added, Err(AmountError::TooLarge));
     }
 

@@ -21,6 +21,7 @@ use crate::points::address::PayoutAddress;
 use crate::points::amounts::{AmountError, Price};
 use crate::{Digest, Feature, FeatureLevel, LogIndex, NodeId, Points, Rejection, RoundId, State};
 
+mod after;
 mod close;
 pub mod coverage;
 pub mod last_paid;
@@ -28,6 +29,7 @@ mod requested;
 mod returns;
 mod waiting;
 
+pub use after::NO_PAYOUT;
 pub(crate) use close::points_before;
 pub use close::{CutOff, PayoutPlan, PayoutRequest};
 pub use returns::Returned;
@@ -58,7 +60,7 @@ pub struct Payout {
     /// The members that kept their points because they have no address.
     #[n(7)]
     pub without_address: Share,
-    /// The members that kept their points because they have too few.
+    /// The members that kept their points because they have too few for the minimum, or for any amount at the rate.
     #[n(8)]
     pub below_minimum: Share,
     /// The members that kept their points because they are expelled.
@@ -101,7 +103,7 @@ impl Payout {
 }
 
 /// Why a payout cannot be closed or returned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum PayoutError {
     /// The payout would not be the one of the preview.
     #[n(0)]
@@ -121,6 +123,22 @@ pub enum PayoutError {
     /// The rows to return cannot be those of the payout.
     #[n(4)]
     WrongRows,
+    /// The close does not name the last payout in the payer's books.
+    #[n(5)]
+    AfterMissing,
+    /// The payer knows a payout with this name, and the cluster does not.
+    #[n(6)]
+    AfterUnknown(#[n(0)] String),
+    /// The cluster has payouts after the last one that the payer knows.
+    #[n(7)]
+    AfterOutdated {
+        /// The names of the first ones, oldest first.
+        #[n(0)]
+        later: Vec<String>,
+        /// The number of all of them.
+        #[n(1)]
+        count: u32,
+    },
     /// The backup may lack a payout of the same points.
     #[n(230)]
     UnconfirmedRestore,
@@ -147,6 +165,17 @@ impl fmt::Display for PayoutError {
                  until the cluster is restored",
             ),
             Self::WrongRows => f.write_str("these are not the rows of the payout; nothing was returned"),
+            Self::AfterMissing => f.write_str("a close must name the last payout in your own books; nothing was closed"),
+            Self::AfterUnknown(name) => write!(
+                f,
+                "the cluster has no payout {name}; unless that name is mistyped, the cluster may have lost the payout, and \
+                 would pay its points again; nothing was closed"
+            ),
+            Self::AfterOutdated { later, count } => {
+                let more = if later.len() < *count as usize { " and others" } else { "" };
+                let payouts = pluralize(count, "later payout", "later payouts");
+                write!(f, "the cluster has {payouts}: {}{more}; nothing was closed", later.join(", "))
+            }
         }
     }
 }
@@ -274,6 +303,8 @@ impl Member {
 pub(crate) struct PayoutWait {
     level: FeatureLevel,
     last_payout: RoundId,
+    /// See [`State::least_payable`]; that of the last payout.
+    least_payable: Points,
     longest_rounds: u64,
     makes_payouts: bool,
     needs_ethereum: bool,
@@ -292,10 +323,13 @@ impl PayoutWait {
             return address.is_some() && self.last_payout < member.hot.left_at && is_recent;
         }
 
-        match (address.is_some_and(|address| address.is_accepted(self.needs_ethereum)), self.makes_payouts) {
+        let was_too_small = member.hot.left_at <= self.last_payout && member.hot.earned < self.least_payable;
+        let is_payable = address.is_some_and(|address| address.is_accepted(self.needs_ethereum)) && !was_too_small;
+        match (is_payable, self.makes_payouts) {
             (true, true) => true,
             (false, false) => false,
-            // The address or the first payout may never come. Keys cost nothing, so these members could fill the table.
+            // The address, a higher rate or the first payout may never come. Keys cost nothing, so these members could fill
+            // the table.
             (true, false) | (false, true) => is_recent || !self.needs_space,
         }
     }
@@ -335,9 +369,11 @@ impl State {
 
     pub(crate) fn payout_wait(&self) -> PayoutWait {
         let settings = &self.meta.settings;
+        let last = self.payouts.values().next_back();
         PayoutWait {
             level: self.meta.level,
-            last_payout: self.payouts.values().next_back().map_or(RoundId(0), |payout| payout.round),
+            last_payout: last.map_or(RoundId(0), |payout| payout.round),
+            least_payable: self.least_payable(last.and_then(|payout| payout.price.as_ref())),
             longest_rounds: settings.rounds_in_days(PAYOUT_WAIT_DAYS),
             makes_payouts: self.makes_payouts(),
             needs_ethereum: self.needs_ethereum(),

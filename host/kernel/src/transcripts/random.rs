@@ -406,7 +406,7 @@ impl CommandGenerator {
             }
             5 if self.one_in(3) => {
                 let minimum = if self.one_in(5) { self.any_number() } else { self.below(30) };
-                Operation::ClosePayout { name: self.below(100).to_string(), minimum }
+                testing::close_payout(&world.state, &self.below(100).to_string(), minimum)
             }
             5 => Operation::Compensate(
                 (0..self.below(3))

@@ -279,9 +279,7 @@ impl ScriptRunner {
                 Some(days) => Operation::RemoveAbsentMembers { days },
                 None => Operation::RemoveMember(node(words.plain(0)?)),
             },
-            "payout" => {
-                Operation::ClosePayout { name: words.plain(0)?.into(), minimum: words.named("minimum")?.unwrap_or(0) }
-            }
+            "payout" => testing::close_payout(&self.world.state, words.plain(0)?, words.named("minimum")?.unwrap_or(0)),
             "expel" => Operation::Expel(node(words.plain(0)?)),
             "admit" => Operation::Admit { node: node(words.plain(0)?), terms: Terms::default() },
             "class" => Operation::SetClass { node: node(words.plain(0)?), class: words.number(1)? as u32 },

@@ -37,7 +37,7 @@ pub async fn rig() -> Rig {
     }
 
     for name in ["january", "february"] {
-        rig.decide(Decision::ClosePayout { name: name.into(), minimum: 1 }).await;
+        rig.close_payout(name).await;
         rig.settle(&[]).await;
     }
     for n in [101, 102] {
@@ -133,7 +133,7 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         plain("revoke_permit", json!({ "digest": secret("permit") })),
         about("admit_key", id(103), why()),
         about("expel_key", id(103), why()),
-        plain("close_payout", json!({ "name": "march", "rate": "1", "decimals": 2 })),
+        plain("close_payout", json!({ "name": "march", "after": "february", "rate": "1", "decimals": 2 })),
         plain("return_payout", why()),
         about("answer_objection", id(3), json!({ "accept": false, "reason": "it was down" })),
         plain("remove_absent", json!({ "absent_days": 30 })),

@@ -11,7 +11,7 @@ use kernel::operator::maintenance::{WindowEnd, WindowRequest};
 use kernel::operator::names::OperatorRole;
 use kernel::operator::page::PageChange;
 use kernel::points::address::PayoutAddress;
-use kernel::points::payout::{PayoutRequest, PayoutRow};
+use kernel::points::payout::PayoutRow;
 use kernel::policies::interface::Slot;
 use kernel::records::attempts::RenewAttempt;
 use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
@@ -224,8 +224,9 @@ fn operations() -> Vec<Kind> {
 
         Compensate: Few => Operation::Compensate(n.compensation()),
         CompensateOnce: Few => Operation::CompensateOnce { key: n.digest("key"), lines: n.compensation() },
-        ClosePayout: All => Operation::ClosePayout { name: n.await_payout()?, minimum: 1 },
-        ClosePayoutWith: All => Operation::ClosePayoutWith(Box::new(PayoutRequest::new(&n.await_payout()?, 1))),
+        // This kind cannot name the last payout, so it only repeats a closed name.
+        ClosePayout: All => Operation::ClosePayout { name: closed_payout(n)?, minimum: 1 },
+        ClosePayoutWith: All => next_payout(n)?,
         ReturnPayout: Few => return_payout(n)?,
 
         ChangeSettings: Few => Operation::ChangeSettings(setting(n)),
@@ -369,8 +370,7 @@ fn return_payout(n: &mut Network) -> Result<Operation> {
     if n.turn == 0 {
         for turn in (0..TURNS).rev() {
             n.turn = turn;
-            let name = n.await_payout()?;
-            n.decide(Operation::ClosePayout { name, minimum: 1 })?;
+            closed_payout(n)?;
         }
     }
 
@@ -378,4 +378,15 @@ fn return_payout(n: &mut Network) -> Result<Operation> {
     let node = n.follower();
     let row = PayoutRow { node, name: String::new(), owner: None, address, points: Points(1), points_before: None };
     Ok(Operation::ReturnPayout { name: n.name("payout"), rows: vec![(0, row)] })
+}
+
+fn next_payout(n: &mut Network) -> Result<Operation> {
+    let name = n.await_payout()?;
+    Ok(testing::close_payout(&n.state, &name, 1))
+}
+
+fn closed_payout(n: &mut Network) -> Result<String> {
+    let close = next_payout(n)?;
+    n.decide(close)?;
+    Ok(n.name("payout"))
 }

@@ -65,7 +65,7 @@ impl Network {
         }
         let timeout = TIMEOUT + Duration::from_millis(2 * options.rounds * options.round_ms);
         try_until(timeout, "the rounds of history", || Ok(retry("the last round", || first.settled())? >= round))?;
-        retry("a payout", || first.send("/v1/payouts", &json!({ "name": PAYOUT }).to_string()))?;
+        retry("a payout", || first.send("/v1/payouts", &json!({ "name": PAYOUT, "after": "none" }).to_string()))?;
 
         let member = followers.key(0).id().to_string();
         let samples = vec![
@@ -101,7 +101,7 @@ fn request_change(node: &SuperProcess, cluster: &str) -> Result<u64> {
 
     retry("a change request", || {
         // The super refuses the payout, and stores the request.
-        let refusal = node.send("/v1/payouts", r#"{"name":"waiting"}"#);
+        let refusal = node.send("/v1/payouts", &json!({ "name": "waiting", "after": PAYOUT }).to_string());
         let number = node.json("/v1/approvers")?.pointer("/requests/0/number").and_then(Value::as_u64);
         number.with_context(|| format!("no request in /v1/approvers after {refusal:?}"))
     })

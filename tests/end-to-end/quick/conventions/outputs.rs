@@ -45,7 +45,7 @@ impl Lab {
         let checks = "[checks]\nmode = 'observe'\n[policy.check]\ncomponent = 'builtin:check-http'\n";
         let (site, running) = start_super(folder.path(), checks);
         let followers = start_followers(&site, folder.path(), 1);
-        site.run_ok(&["payout", "close", "january", "--yes"]);
+        site.run_ok(&["payout", "close", "january", "--after", "none", "--yes"]);
         wait_for_rounds(&site.api, 1);
 
         let inputs = tempfile::tempdir().unwrap();

@@ -20,7 +20,7 @@ fn console_shows_the_reach_of_history_and_warns_about_a_low_limit() {
     }
     tab.wait_for("!document.querySelector('.card .notice')");
 
-    site.run_ok(&["payout", "close", "first"]);
+    site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
     // The number of rounds follows from their measured rate.
     tab.wait_for("/A payout period needs3[45] d/.test(document.querySelector('main').textContent)");
     tab.see(".card .notice", "Set history.max_bytes = ");

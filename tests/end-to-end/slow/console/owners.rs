@@ -194,23 +194,28 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     let address = "<b>IBAN</b>";
     run_as_owner(follower, &["owner", "payout-address", address]);
     let earned = get(&site.api, "/v1/nodes/f-3")["earned"].as_i64().unwrap();
-    let close = |tab: &mut Tab| {
+    let close = |tab: &mut Tab, after: &str| {
         tab.open(&site.api, "payouts");
         tab.click("button", "Close a payout…");
         tab.fill("[name=name]", "2027.01");
+        tab.wait_for("document.querySelector('[name=after]').value === ''");
+        tab.fill("[name=after]", after);
+        tab.fill("[name=decimals]", "0");
         tab.fill("[name=price]", "2");
         tab.press("Enter", "\r");
     };
-    close(tab);
+    close(tab, "2026.12");
+    tab.see("dialog [role=alert]", "may have lost the payout");
+    tab.click("dialog button", "Cancel");
+    close(tab, "none");
     tab.see(".preview tr", "no payout address3");
-    tab.see(".preview .notice", "No decimals are given");
     tab.confirm(address, "the first month");
     tab.see("h1", "Payout 2027.01");
     tab.wait_for(&format!(
         "document.querySelector('tbody').textContent.replaceAll(',', '') === 'f-3{address}{earned}{}'",
         2 * earned
     ));
-    close(tab);
+    close(tab, "none");
     tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
     tab.click("dialog button", "Cancel");
     let payment = "tr:has([href='#/payouts/2027.01'])";
@@ -230,7 +235,7 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     tab.see("td .badge", "returned");
     tab.fill("[type=search]", "f-4");
     tab.see(".card", "No row matches");
-    tab.assert_no_problems(&[]);
+    tab.assert_no_problems(&["409"]);
 }
 
 fn a_retired_node_has_no_standing(tab: &mut Tab, site: &Site, follower: &Site) {

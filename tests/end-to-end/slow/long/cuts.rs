@@ -161,7 +161,7 @@ fn a_command_that_is_cut_halfway_gives_its_whole_result_or_fails() {
     let _followers = start_followers(&site, folder.path(), 1);
     site.run_ok(&["owner", "payout-address", "account-7", "--key", "../f-1/node.key", "--api", &site.api]);
     wait_for_rounds(&site.api, 5);
-    site.run_ok(&["payout", "close", "first", "--yes"]);
+    site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
     // The size of a reproduction depends on its round, because a suspect round calls fewer policies.
     fs::write(site.folder.join("round"), get(&site.api, "/v1/pool")["round"].to_string()).unwrap();
 

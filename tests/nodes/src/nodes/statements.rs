@@ -278,7 +278,7 @@ async fn statements_and_audits_cover_a_payout() {
 
     let request = signed(&group(leader), PAYOUT_ADDRESS_TYPE, json!({ "sequence": 1, "address": "bank 1" }), &[&key]);
     propose(&group(leader), request).await.unwrap();
-    operate(&cluster, Operation::ClosePayout { name: "march".into(), minimum: 0 }).await;
+    operate(&cluster, group(leader).read(|state| kernel::testing::close_payout(state, "march", 0))).await;
     let paid = group(leader).read(State::paid_points).0;
 
     next_statement(leader).await;

@@ -42,8 +42,8 @@ impl World {
         {
             self.follow_address(request);
         }
-        if let Some(Operation::ClosePayout { name, minimum }) = command.operation() {
-            self.check_closing(name, *minimum, outcome);
+        if let Some(Operation::ClosePayoutWith(request)) = command.operation() {
+            self.check_closing(&request.name, request.minimum, outcome);
             self.oracle.check_accounts();
         }
         if let Some(Operation::ReturnPayout { name, rows }) = command.operation() {

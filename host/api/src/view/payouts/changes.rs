@@ -20,6 +20,10 @@ const PREVIEW_ROWS: usize = 20;
 pub struct ClosePayoutBody {
     /// The name of the payout, such as `2027-01`. A name is closed only once.
     pub name: String,
+    /// The last payout in the payer's own books, or `none`. Never copy it from the cluster: it reveals a cluster that has
+    /// lost a payout. Only a dry run, and the repeat of a closed name, can leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
     /// The members of an address with fewer points keep them, unless one of them has left. The default is 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minimum: Option<i64>,
@@ -30,13 +34,14 @@ pub struct ClosePayoutBody {
     /// The time zone of the day or month in `until`, such as `Europe/Berlin`. The default is `UTC`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tz: Option<String>,
-    /// The amount for one point, in whole tokens, such as `0.002`.
+    /// The amount for one point, in whole tokens, such as `0.002`. An address whose amount is rounded down to 0 keeps its
+    /// points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
     /// Instead of a rate: the amount that all paid points share, such as `1000`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<String>,
-    /// With a rate or a budget: the number of decimals of the currency, up to 30. The default is 0.
+    /// The number of decimals of the currency, up to 30. A rate or a budget needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decimals: Option<u8>,
     /// The `preview_digest` of a dry run with the same terms. The request is refused with `changed` if it is outdated.
@@ -56,7 +61,7 @@ pub struct ClosePayoutBody {
 /// Something that an operator should know before closing or returning a payout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutWarning {
-    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_digest`, `no_decimals`, `rounded_to_zero`,
+    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_digest`, `no_after`, `rounded_to_zero`,
     /// `price_not_kept`, `requested`, `changed_rows`. About a return: `same_address`, `other_owner`, `price_not_kept`.
     pub code: Cow<'static, str>,
     /// Sentences for people.
@@ -86,7 +91,7 @@ pub struct PayoutPreview {
     pub amount: Option<String>,
     /// The members that keep their points because they have no payout address.
     pub without_address: MembersAndPoints,
-    /// The members that keep their points because their address has less than the minimum.
+    /// The members that keep their points because their address has less than the minimum, or is worth 0 at the rate.
     pub below_minimum: MembersAndPoints,
     /// The members that keep their points because their keys are expelled.
     pub withheld: MembersAndPoints,

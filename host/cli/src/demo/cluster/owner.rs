@@ -4,7 +4,8 @@
 
 use api::payload::{All, ClaimAmount, ClaimPayload, OwnerPayload, Payload, PayoutAddressPayload};
 use commands::signed::{Request, Signer};
-use kernel::{Amount, AuthMethod, Command, NodeId, Operate, Operation};
+use kernel::points::payout::PayoutRequest;
+use kernel::{Amount, AuthMethod, Command, NodeId, Operate};
 use net::keys::NodeKey;
 
 use super::Cluster;
@@ -59,7 +60,7 @@ impl Cluster {
         let ready = self.owned_followers().filter(|follower| self.prepare_for_payout(follower).unwrap_or(false));
         if ready.count() == names.len() {
             let group = self.group()?;
-            let operation = Operation::ClosePayout { name: PAYOUT.into(), minimum: 1 };
+            let operation = self.read(|state| state.assume_same_books(PayoutRequest::new(PAYOUT, 1)))?.into_operation();
             let by = AuthMethod::Console;
             let reason = "the demo's script".into();
             let operate = Operate { by, reason, now_ms: group.now_ms(), operation, author: None };

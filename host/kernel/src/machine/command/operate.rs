@@ -425,7 +425,7 @@ pub enum Operation {
         #[n(1)]
         minimum: u64,
     },
-    /// The same as [`Operation::ClosePayout`], with a price, a cut-off or the digest of a preview.
+    /// The same as [`Operation::ClosePayout`], with the payer's last payout, a price, a cut-off or the digest of a preview.
     #[n(100)]
     ClosePayoutWith(#[n(0)] Box<PayoutRequest>),
     /// Moves rows of a payout back to the earned points, unless they are returned already.

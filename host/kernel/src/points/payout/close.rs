@@ -38,6 +38,9 @@ pub struct PayoutRequest {
     /// The [`State::payout_digest`] of the preview that the operator confirmed.
     #[n(4)]
     pub digest: Option<Digest>,
+    /// The last payout in the payer's own books, or [`NO_PAYOUT`](super::NO_PAYOUT).
+    #[n(5)]
+    pub after: Option<String>,
 }
 
 impl PayoutRequest {
@@ -48,7 +51,9 @@ impl PayoutRequest {
     /// The operation with the lowest feature level that has these terms.
     pub fn into_operation(self) -> Operation {
         match self {
-            Self { name, minimum, price: None, until: None, digest: None } => Operation::ClosePayout { name, minimum },
+            Self { name, minimum, price: None, until: None, digest: None, after: None } => {
+                Operation::ClosePayout { name, minimum }
+            }
             request => Operation::ClosePayoutWith(Box::new(request)),
         }
     }
@@ -96,6 +101,13 @@ pub enum PayoutPlan {
     Closed(Payout),
     /// It would store these rows, and pay those that are not marked as returned.
     New(Payout, Vec<PayoutRow>),
+}
+
+/// What the members of one address could get from a payout.
+#[derive(Default)]
+struct AddressTotal {
+    points: Points,
+    has_leaver: bool,
 }
 
 /// For each row, the points of the earlier rows with the same address.
@@ -151,6 +163,7 @@ impl State {
 
     fn check_new_payout(&self, request: &PayoutRequest) -> Result<(), Rejection> {
         self.check_hold().map_err(Rejection::Payout)?;
+        self.require_after(request)?;
         if self.payouts.len() >= PAYOUTS {
             return Err(Rejection::Full { what: format!("the list of payouts: at most {PAYOUTS}") });
         }
@@ -167,6 +180,12 @@ impl State {
             return Err(Rejection::Payout(PayoutError::Changed));
         }
         Ok(())
+    }
+
+    /// An address with fewer points keeps them, because their amount would be rounded down to 0.
+    pub(super) fn least_payable(&self, price: Option<&Price>) -> Points {
+        let rate = price.filter(|_| self.has(Feature::SafeDefaults));
+        rate.and_then(Price::points_of_one_unit).map_or(Points::ZERO, Points)
     }
 
     /// What closing a payout would do now. A name that is closed stays so, whatever the other terms.
@@ -186,27 +205,29 @@ impl State {
 
         let [mut paid, mut without_address, mut below_minimum, mut expelled] = [Share::default(); 4];
         let mut candidates = Vec::new();
-        // For each address, the points that it lacks for the minimum.
-        let mut lacking: BTreeMap<&PayoutAddress, Points> = BTreeMap::new();
+        let mut totals: BTreeMap<&PayoutAddress, AddressTotal> = BTreeMap::new();
         for (node, member, points) in self.payable(request.until.as_ref()).filter(|(.., points)| points.0 > 0) {
             match self.accepted_address(member) {
                 None => without_address.add(points),
                 // An expulsion is how an operator keeps money from the thief of a key. An admission takes it back.
                 Some(_) if self.check_key(node).is_err() => expelled.add(points),
                 Some(address) => {
-                    // A member that left would never reach the minimum.
-                    let has_left = member.hot.queue_state.is_out() || member.retirement().is_some();
-                    let lacks = lacking.entry(address).or_insert(minimum);
-                    *lacks = lacks.minus(if has_left { minimum } else { points });
+                    let total = totals.entry(address).or_default();
+                    total.points = total.points.plus(points);
+                    total.has_leaver |= member.hot.queue_state.is_out() || member.retirement().is_some();
                     candidates.push((node, member, address, points));
                 }
             }
         }
 
+        let least_payable = self.least_payable(request.price.as_ref());
         let mut rows = Vec::new();
         for (node, member, address, points) in candidates {
             let is_below = if self.has(Feature::MinimumPerAddress) {
-                lacking.get(address).is_some_and(|lacks| *lacks > Points::ZERO)
+                // A member that left would never reach the minimum.
+                totals
+                    .get(address)
+                    .is_some_and(|total| total.points < least_payable || total.points < minimum && !total.has_leaver)
             } else {
                 points < minimum
             };
@@ -255,8 +276,9 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
-        // A simulation has other amounts than the preview.
-        let simulated = (effects.mode == Mode::Simulated).then(|| PayoutRequest { digest: None, ..request.clone() });
+        // A simulation has other amounts than the preview, and may have refused an earlier payout.
+        let simulated = (effects.mode == Mode::Simulated)
+            .then(|| self.assume_same_books(PayoutRequest { digest: None, ..request.clone() }));
         let (payout, rows) = match self.plan_payout(simulated.as_ref().unwrap_or(request))? {
             PayoutPlan::Closed(payout) => {
                 return Ok(Reply::Payout { payout: Box::new(payout), is_new: false, returned: None });

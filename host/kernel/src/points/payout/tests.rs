@@ -16,6 +16,7 @@ use crate::signed_requests::tests::{id, signed};
 use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Genesis, Leave, Operation, Reply, Restore, Settings, Super};
 
+mod after;
 mod books;
 mod year;
 
@@ -44,7 +45,7 @@ pub(crate) fn close(world: &mut World, name: &str) -> (Payout, Vec<PayoutRow>) {
 }
 
 pub(crate) fn close_with(world: &mut World, request: PayoutRequest) -> (Payout, Vec<PayoutRow>) {
-    let reply = world.operate("", request.into_operation()).reply;
+    let reply = world.operate("", world.state.assume_same_books(request).into_operation()).reply;
     let Ok(Reply::Payout { payout, .. }) = reply else { panic!("{reply:?}") };
     let rows = world.stored_rows.payout_rows[&payout.number].to_vec();
     (*payout, rows)
@@ -52,6 +53,7 @@ pub(crate) fn close_with(world: &mut World, request: PayoutRequest) -> (Payout, 
 
 /// The terms with the digest of their preview.
 pub(crate) fn previewed(state: &State, terms: PayoutRequest) -> PayoutRequest {
+    let terms = state.assume_same_books(terms);
     let Ok(PayoutPlan::New(_, rows)) = state.plan_payout(&terms) else { return terms };
     PayoutRequest { digest: state.payout_digest(terms.until.as_ref(), &rows), ..terms }
 }
@@ -162,9 +164,8 @@ fn only_an_explicit_null_clears_the_address() {
 #[test]
 fn a_preview_shows_what_an_admin_then_closes() {
     let mut world = with_address();
-    let Ok(PayoutPlan::New(planned, planned_rows)) = world.state.plan_payout(&PayoutRequest::new("march", 0)) else {
-        panic!("no plan")
-    };
+    let request = world.state.assume_same_books(PayoutRequest::new("march", 0));
+    let Ok(PayoutPlan::New(planned, planned_rows)) = world.state.plan_payout(&request) else { panic!("no plan") };
     let (payout, rows) = close(&mut world, "march");
     assert_eq!((&Payout { index: payout.index, ..planned }, planned_rows), (&payout, rows));
     assert_eq!(world.state.plan_payout(&PayoutRequest::new("march", 7)), Ok(PayoutPlan::Closed(payout)));

@@ -154,9 +154,13 @@ fn interval(value: &str) -> Vec<SettingChange> {
     vec![SettingChange { key: "round.interval_ms".into(), value: value.into() }]
 }
 
+fn first_payout(name: &str, minimum: u64) -> PayoutRequest {
+    PayoutRequest { after: Some("none".into()), ..PayoutRequest::new(name, minimum) }
+}
+
 #[test]
 fn an_approval_lets_exactly_its_change_pass_once() {
-    let close = |minimum| Operation::ClosePayout { name: "march".into(), minimum };
+    let close = |minimum| first_payout("march", minimum).into_operation();
     let admit = |owner| Operation::Admit { node: id(2), terms: Terms { owner: Some(id(owner)), ..Terms::default() } };
     for (approved, other) in [
         (compensation(5), compensation(6)),
@@ -187,7 +191,7 @@ fn an_approval_lets_exactly_its_change_pass_once() {
 
 #[test]
 fn an_approval_ends_with_its_signers_or_its_week() {
-    let close = Operation::ClosePayout { name: "march".into(), minimum: 1 };
+    let close = first_payout("march", 1).into_operation();
     let events: [fn(&mut World); 2] =
         [|world| world.now_ms += APPROVAL_MS + 3_600_000, |world| world.require_all_of(2, [12, 13, 14])];
     for event in events {
@@ -234,7 +238,7 @@ fn a_payout_is_approved_while_rounds_go_on_and_its_return_needs_approvals_too() 
     world.operate("", back).reply.unwrap();
     assert_eq!(world.state.paid_points(), Points::ZERO);
 
-    let without_cut_off = PayoutRequest::new("april", 0).into_operation();
+    let without_cut_off = crate::testing::close_payout(&world.state, "april", 0);
     let number = world.ask_approvers(&without_cut_off);
     world.settle(&SimulatedRound::default());
     assert_eq!(world.ask_approvers(&without_cut_off), number);
@@ -265,7 +269,7 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
     world.require_all();
 
     let price = Price::new(Basis::Budget, "100", Decimals::new(0)).ok();
-    let terms = PayoutRequest { price, ..PayoutRequest::new("march", 0) };
+    let terms = PayoutRequest { price, ..first_payout("march", 0) };
     let number = world.approve_all(&terms.clone().into_operation());
     let requested_ms = world.state.meta.stamp_ms;
     let words = world.signed_fields(number);
@@ -294,19 +298,31 @@ fn an_approved_payout_pays_the_rows_that_were_shown_and_a_changed_row_waits() {
 fn a_request_that_no_change_can_use_is_void() {
     let mut world = with_address();
     world.require_all();
-    let close = |name: &str| PayoutRequest { price: rate("1"), ..PayoutRequest::new(name, 0) }.into_operation();
+    let close = |name: &str| PayoutRequest { price: rate("1"), ..first_payout(name, 0) }.into_operation();
     let set = |value| Operation::ChangeSettings(interval(value));
 
-    for (operation, other, cause) in
-        [(close("march"), close("march-b"), Void::OtherPayout), (set("5000"), set("4000"), Void::Outdated)]
-    {
+    let later = PayoutRequest { price: rate("1"), after: Some("march-b".into()), ..PayoutRequest::new("march", 0) };
+
+    for (operation, other, cause, again) in [
+        (close("march"), close("march-b"), Void::OtherPayout, later.into_operation()),
+        (set("5000"), set("4000"), Void::Outdated, set("5000")),
+    ] {
         let number = world.approve_all(&operation);
         world.approve_all(&other);
         assert_eq!(world.void_cause(number), None);
         world.operate("", other).reply.unwrap();
         assert_eq!(world.void_cause(number), Some(cause));
-        assert_ne!(world.ask_approvers(&operation), number);
+        assert_ne!(world.ask_approvers(&again), number);
     }
+}
+
+#[test]
+fn a_close_after_a_wrong_payout_opens_no_request() {
+    let mut world = with_address();
+    world.require_all();
+    let close = PayoutRequest { after: Some("lost".into()), ..PayoutRequest::new("march", 0) };
+    assert!(matches!(world.operate("", close.into_operation()).reply, Err(Rejection::Payout(_))));
+    assert_eq!(world.state.change_requests(world.now_ms).count(), 0);
 }
 
 #[test]

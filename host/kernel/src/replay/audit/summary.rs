@@ -324,7 +324,7 @@ mod tests {
         fn pay(&mut self, name: &str) -> (i64, i64, bool) {
             self.world.now_ms += 10_000;
             self.apply(Command::Settle(self.world.settlement(&SimulatedRound::default()).into()));
-            self.operate(Operation::ClosePayout { name: name.into(), minimum: 0 });
+            self.operate(testing::close_payout(&self.world.state, name, 0));
 
             let payout = self.world.state.payout(name).unwrap();
             (self.summary.derived_points(payout).0, payout.paid.points.0, self.summary.lacks_rounds_of(payout))

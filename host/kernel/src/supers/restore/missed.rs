@@ -1,8 +1,9 @@
 //! Finds the decisions in a super's files that a restored cluster lacks, before that super gives up its files to rejoin.
 //!
 //! The cluster knows how far it includes each earlier log. The commands beyond that point are executed again, because only
-//! their outcomes show which of them have changed anything.
+//! their outcomes show which of them have changed anything. [Payouts](super::payouts) are compared directly.
 
+use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
@@ -10,7 +11,7 @@ use core::fmt;
 use super::branches::LogEnd;
 use super::report::EXAMPLES;
 use crate::base::format::pluralize;
-use crate::{ChangeSubject, Command, LogIndex, Operation, PolicyStep, RowWrite, State};
+use crate::{ChangeSubject, Command, Digest, LogIndex, Operation, PolicyStep, RowWrite, State};
 
 /// What only the files have.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,6 +66,7 @@ impl Missed {
             for write in outcome.writes {
                 if let RowWrite::Change(line) = write
                     && let Some(subject) = line.about().filter(outlasts_a_restore)
+                    && !matches!(subject, ChangeSubject::Payout(_))
                 {
                     self.add_change(subject);
                 }
@@ -79,14 +81,18 @@ impl Missed {
         }
     }
 
-    fn add_change(&mut self, subject: ChangeSubject) {
-        if matches!(subject, ChangeSubject::Payout(_)) {
+    /// Counts the payouts of the files that are not among the cluster's [fingerprints](State::payout_fingerprints).
+    pub fn add_payouts(&mut self, files: &State, cluster: &BTreeSet<Digest>) {
+        for payout in files.payouts_outside(cluster) {
             self.payouts += 1;
-            self.examples.insert(0, subject);
-        } else {
-            self.changes += 1;
-            self.examples.push(subject);
+            self.examples.insert(0, ChangeSubject::Payout(payout.name.clone()));
+            self.examples.truncate(EXAMPLES);
         }
+    }
+
+    fn add_change(&mut self, subject: ChangeSubject) {
+        self.changes += 1;
+        self.examples.push(subject);
         self.examples.truncate(EXAMPLES);
     }
 
@@ -155,6 +161,7 @@ mod tests {
     }
 
     fn missed(files: &World, commands: &[Command], cluster: &World) -> Missed {
+        let payouts = cluster.state.payout_fingerprints();
         let cluster: Vec<LogEnd> = cluster.state.log_ends().collect();
         let mut state = files.state.clone();
         let mut missed = Missed::default();
@@ -163,6 +170,7 @@ mod tests {
             missed.replay(&mut state, index, command, &cluster);
         }
         missed.add_recovered(&state, &cluster);
+        missed.add_payouts(&state, &payouts);
         missed
     }
 
@@ -173,7 +181,7 @@ mod tests {
         let commands = [
             operate(Operation::SetClass { node: node("unknown"), class: 1 }),
             operate(Operation::SetClass { node: id(1), class: 1 }),
-            operate(Operation::ClosePayout { name: "march".into(), minimum: 0 }),
+            operate(testing::close_payout(&world.state, "march", 0)),
         ];
 
         let cluster = restored(&world, 9, None);
@@ -198,6 +206,16 @@ mod tests {
             testing::operate(Operation::SetClass { node: id(1), class: 1 }, "", world.now_ms),
         ];
         assert!(missed(&world, &commands, &restored(&deposed, 9, None)).has_decisions());
+    }
+
+    #[test]
+    fn the_longer_log_of_an_old_disk_hides_no_payout() {
+        let mut files = with_address();
+        let mut old_disk = files.clone();
+        close(&mut files, "march");
+        old_disk.settle_rounds(5);
+        assert_eq!(missed(&files, &[], &restored(&old_disk, 9, None)).to_string(), "1 payout (including payout march)");
+        assert!(!missed(&files, &[], &restored(&old_disk, 9, Some(&files))).has_decisions());
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::io::{Seek as _, Write as _};
 
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
 use kernel::points::payout::rows_digest;
-use kernel::{Command, LineKind, Operation};
+use kernel::{Command, LineKind};
 
 use super::PLENTY;
 use super::player::{Player, Step};
@@ -18,7 +18,7 @@ pub(super) fn set_address(player: &mut Player, member: u64) -> Command {
 }
 
 pub(super) fn close(player: &mut Player, name: &str) -> Command {
-    player.operation(Operation::ClosePayout { name: name.into(), minimum: 1 })
+    player.operation(kernel::testing::close_payout(&player.state, name, 1))
 }
 
 /// Three payouts between random commands. The second is closed twice.

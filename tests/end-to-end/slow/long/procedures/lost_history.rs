@@ -29,7 +29,9 @@ impl Operator {
 
         let advice = self.wait_for_advice(loss);
         let first = &self.supers[0];
-        for refused in [&["payout", "close", "again", "--yes"][..], &["cluster", "confirm-restore", "--yes"]] {
+        for refused in
+            [&["payout", "close", "again", "--after", "none", "--yes"][..], &["cluster", "confirm-restore", "--yes"]]
+        {
             let (_, error) = run_err(&first.folder, refused);
             assert!(error.contains("--replace"), "{error}");
         }

@@ -57,7 +57,11 @@ impl Operator {
         self.payouts.closed += 1;
         let name = format!("payout-{}", self.payouts.closed);
         let site = &self.supers[at];
-        until(&name, || run(&site.folder, &["payout", "close", &name, "--yes"]).status.success().then_some(()));
+        let mut earlier = (1..self.payouts.closed).rev().map(|number| format!("payout-{number}"));
+        let after = earlier.find(|name| self.payouts.exports.contains_key(name)).unwrap_or_else(|| "none".into());
+        until(&name, || {
+            run(&site.folder, &["payout", "close", &name, "--after", &after, "--yes"]).status.success().then_some(())
+        });
 
         let payout: Value = serde_json::from_str(&site.run_ok(&["payout", "show", &name, "--json"])).unwrap();
         let points = payout["payout"]["points"].as_u64().unwrap();
@@ -83,7 +87,7 @@ impl Operator {
         assert!(String::from_utf8_lossy(&restore.stderr).contains("did not answer"), "{restore:?}");
         let restored = first.start();
         assert!(run_err(&first.folder, &["cluster", "confirm-restore", "--yes"]).1.contains("have not rejoined"));
-        run_err(&first.folder, &["payout", "close", "again", "--yes"]);
+        run_err(&first.folder, &["payout", "close", "again", "--after", "none", "--yes"]);
 
         self.running.drain(..).for_each(Process::kill);
         assert!(run_err(&second.folder, &["cluster", "rejoin"]).1.contains("--previous DIR"));

@@ -1,5 +1,6 @@
 //! `payout close`: shows what would be paid, asks, and closes the payout.
 
+use api::kinds::PayoutWarningCode;
 use api::problem::Code;
 use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView};
 use clap::{ArgGroup, Args};
@@ -10,9 +11,10 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::options::values::time_text;
 use commands::owner::earnings::local_zone;
-use commands::text::{Columns, field, pairs, pluralize, sentence, time};
+use commands::text::{Columns, field, pairs, pluralize, sentence, time, write_note};
 use http::Method;
 use kernel::points::amounts::MAX_DECIMALS;
+use kernel::points::payout::PayoutError;
 use serde_json::Value;
 
 use super::{
@@ -22,6 +24,7 @@ use super::{
 
 /// How often a command that asks nobody starts again because its preview is outdated.
 const RETRIES: usize = 4;
+const MAX_ANSWER_BYTES: u64 = 1_024;
 const ALL_ROWS: &str = "; --all-rows shows them";
 
 /// Move earned points into a payout, and store its rows and price permanently
@@ -29,13 +32,16 @@ const ALL_ROWS: &str = "; --all-rows shows them";
 /// Each node with a payout address gets a row. The command shows a preview first, and closes nothing if a row changes
 /// before you answer. You can safely repeat the command: a name is closed only once.
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("price").args(["rate", "budget"]), after_help = "Examples:
-  pingward payout close 2027-01 --until 2027-01 --rate 0.002 --decimals 2
-  pingward payout close 2027-01 --minimum 1000 --dry-run")]
+#[command(group = ArgGroup::new("price").args(["rate", "budget"]).requires("decimals"), after_help = "Examples:
+  pingward payout close 2027-01 --after none --until 2027-01 --rate 0.002 --decimals 2
+  pingward payout close 2027-02 --after 2027-01 --minimum 1000 --dry-run")]
 pub struct Close {
     /// A name for the payout, such as 2027-01
     #[arg(value_parser = payout_name)]
     name: String,
+    /// The last payout in your own books, or `none`; a cluster that has lost it closes nothing. A terminal asks for it
+    #[arg(long, value_name = "NAME", value_parser = payout_name)]
+    after: Option<String>,
     /// Pay only what was earned through this month or day, such as 2027-01, or before a time such as
     /// 2027-01-31T12:00:00Z; the default is everything
     #[arg(long, value_name = "TIME", value_parser = time_text)]
@@ -43,13 +49,13 @@ pub struct Close {
     /// The time zone of that month or day, such as Europe/Berlin or UTC; the default is this machine's
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, requires = "until")]
     tz: Option<String>,
-    /// The price of one point, such as 0.002
+    /// The price of one point, such as 0.002; an address whose amount is rounded down to 0 keeps its points
     #[arg(long, value_name = "TOKENS")]
     rate: Option<String>,
     /// Instead of a rate: an amount that the paid points share, such as 5000
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
-    /// The decimals of the currency: 2 for euros, 6 for USDC, 18 for ether
+    /// The decimals of the currency, which a price needs: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", requires = "price", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
     decimals: Option<u8>,
     /// The nodes of an address with fewer points keep them for a later payout, unless one of them has left
@@ -95,9 +101,27 @@ impl Close {
         if is_date && self.tz.is_none() { local_zone().map(Some) } else { Ok(self.tz.clone()) }
     }
 
+    /// Suggests no name, because the cluster's own answer would prove nothing.
+    fn ask_for_last_payout(&self) -> Result<String, Failure> {
+        let code = Code::AfterMissing;
+        let missing = Failure::usage(PayoutError::AfterMissing.to_string(), code.row().hint).with_code(code);
+        if !self.confirm.is_asking() {
+            return Err(missing);
+        }
+
+        write_note("Which is the last payout in your own books? Type its name, or `none`: ");
+        let line =
+            config::input::read_line(&mut std::io::stdin().lock(), MAX_ANSWER_BYTES).map_err(anyhow::Error::new)?;
+        match line.trim() {
+            "" => Err(missing),
+            name => Ok(name.into()),
+        }
+    }
+
     async fn preview_and_close(&self, api: &ApiClient) -> Result<Value, Failure> {
-        let body = ClosePayoutBody {
+        let mut body = ClosePayoutBody {
             name: self.name.clone(),
+            after: self.after.clone(),
             minimum: self.minimum,
             until: self.until.clone(),
             tz: self.zone()?,
@@ -109,7 +133,12 @@ impl Close {
             all_rows: self.all_rows,
             reason: self.reason.clone().unwrap_or_default(),
         };
-        let answer = api.send(Method::POST, ROUTE, &body).await?;
+        let mut answer = api.send(Method::POST, ROUTE, &body).await?;
+        // The question comes before the preview, which can name earlier payouts.
+        if !self.dry_run && lacks_after(&decode(&answer)?) {
+            body.after = Some(self.ask_for_last_payout()?);
+            answer = api.send(Method::POST, ROUTE, &body).await?;
+        }
         let preview = decode::<PayoutAnswer>(&answer)?.preview;
 
         if preview.is_some()
@@ -135,9 +164,15 @@ impl Close {
     }
 }
 
+fn lacks_after(answer: &PayoutAnswer) -> bool {
+    let mut warnings = answer.preview.iter().flat_map(|preview| &preview.warnings);
+    warnings.any(|warning| warning.code == PayoutWarningCode::NoAfter.name())
+}
+
 pub fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     let mut columns = Columns::new(&["payout", "nodes", "points"]);
-    let below_minimum = format!("not paid: less than {}", pluralize(&preview.minimum, "point", "points"));
+    let worthless = if preview.terms.rate.is_some() { ", or worth 0" } else { "" };
+    let below_minimum = format!("not paid: less than {}{worthless}", pluralize(&preview.minimum, "point", "points"));
     columns.row(["to be paid".into(), field(&preview.paid.members), field(&preview.paid.points)]);
     for (group, MembersAndPoints { members, points }) in [
         ("not paid: no address", preview.without_address),
@@ -287,11 +322,11 @@ home-1, 20 points:
 solo, 20 points: new, account 7
 and 1 more; --all-rows shows them
 
-payout                         nodes  points
-to be paid                     3      60
-not paid: no address           3      90
-not paid: less than 15 points  1      10
-not paid: earned later         2      8
+payout                                     nodes  points
+to be paid                                 3      60
+not paid: no address                       3      90
+not paid: less than 15 points, or worth 0  1      10
+not paid: earned later                     2      8
 
 earned before  1970-01-01 00:00:00Z
 price          0.25 a point

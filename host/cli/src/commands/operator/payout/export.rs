@@ -43,8 +43,8 @@ impl FileFormat {
 
 /// Write a payout with one line per address
 ///
-/// Amounts follow the price that the payout was closed with, rounded down to the currency's smallest unit. Without a
-/// price or --budget, a point is one token. Returned rows are left out. pingward sends no money.
+/// Amounts follow the price that the payout was closed with, rounded down to the currency's smallest unit. The formats
+/// safe and merkle need a price. Returned rows are left out. pingward sends no money.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward payout export 2027-01 --out-file 2027-01.csv
@@ -57,10 +57,13 @@ pub struct Export {
     /// The kind of file
     #[arg(long, value_enum, default_value_t = FileFormat::Csv)]
     format: FileFormat,
+    /// For a payout without a price: the price of one point, such as 0.002
+    #[arg(long, value_name = "TOKENS", conflicts_with = "budget")]
+    rate: Option<String>,
     /// For a payout without a price: divide this amount, such as 5000 or 0.25, in proportion to the points
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
-    /// For a payout without a price: the decimals of the currency, such as 2 for euros, 6 for USDC, 18 for ether
+    /// The decimals of the currency, which --rate and --budget need: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
     decimals: Option<u8>,
     /// For safe: the contract of the token to pay in; the default is the chain's own coin
@@ -124,7 +127,8 @@ struct Report {
     points: u64,
     /// The points of the returned rows, which no other figure includes.
     returned_points: i64,
-    amount: String,
+    /// `None` without a price.
+    amount: Option<String>,
     decimals: u8,
     /// The part of the budget that rounding and returned rows leave.
     remainder: Option<String>,
@@ -172,11 +176,15 @@ impl Export {
             addresses: sheet.lines.len(),
             points: sheet.last.points,
             returned_points: payout.returned.points,
-            amount: tokens(sheet.last.amount),
+            amount: has_price.then(|| tokens(sheet.last.amount)),
             decimals: sheet.decimals.get(),
             remainder: budget.map(|budget| tokens(budget.saturating_sub(sheet.last.amount))),
-            rounded_to_zero: sheet.lines.values().filter(|line| line.nodes > 0 && line.last.amount == 0).count(),
-            cumulative_amount: self.cumulative.then(|| tokens(sheet.cumulative.amount)),
+            rounded_to_zero: sheet
+                .lines
+                .values()
+                .filter(|line| has_price && line.nodes > 0 && line.last.amount == 0)
+                .count(),
+            cumulative_amount: (self.cumulative && has_price).then(|| tokens(sheet.cumulative.amount)),
             root,
             left_out,
             files,
@@ -184,32 +192,16 @@ impl Export {
         };
 
         if report.files.is_empty() {
-            write_note(&self.report_text(&report, has_price));
+            write_note(&self.report_text(&report));
         } else {
-            self.source.output().print(&to_json(&report), |_| self.report_text(&report, has_price))?;
-        }
-        self.warnings(&prices).for_each(|warning| note(&format!("warning: {warning}")));
-        Ok(())
-    }
-
-    /// The defaults that are rarely meant. They are no errors, because scripts may rely on them.
-    fn warnings(&self, prices: &Prices) -> impl Iterator<Item = &'static str> {
-        let has_price = prices.each.iter().any(Option::is_some);
-        let mut warnings = Vec::new();
-
-        if !has_price && self.format.is_for_ethereum() {
-            warnings.push("the payout has no price, so a point is one token; --budget gives it one");
-        }
-        if prices.lacks_decimals && (has_price || self.format == FileFormat::Merkle) {
-            warnings.push("without --decimals, a token is the smallest unit; euros have 2 decimals, and ether has 18");
+            self.source.output().print(&to_json(&report), |_| self.report_text(&report))?;
         }
         if prices.each.iter().flatten().any(|price| price.decimals != prices.decimals) {
-            warnings.push(
-                "the payouts have different decimals, so amounts were converted; check that all paid in the same token",
+            note(
+                "warning: the payouts have different decimals, so amounts were converted; check that all paid in the same token",
             );
         }
-
-        warnings.into_iter()
+        Ok(())
     }
 
     fn check_options(&self) -> Result<(), Failure> {
@@ -268,7 +260,7 @@ impl Export {
         Ok(Contents { files: files.into_iter().map(String::into_bytes).collect(), root, left_out })
     }
 
-    fn report_text(&self, report: &Report, has_price: bool) -> String {
+    fn report_text(&self, report: &Report) -> String {
         let unit = match (self.format, &self.erc20) {
             (FileFormat::Safe, Some(contract)) => format!(" of the token {contract}"),
             (FileFormat::Safe, None) => " of the chain's own coin; --erc20 names a token".into(),
@@ -276,7 +268,6 @@ impl Export {
             (FileFormat::Csv | FileFormat::Json, _) => String::new(),
         };
         let unpaid = pluralize(&report.rounded_to_zero, "address", "addresses");
-        let has_amounts = has_price || self.format.is_for_ethereum();
 
         let rows = [
             ("payout", Some(field(&report.name))),
@@ -287,7 +278,7 @@ impl Export {
                 (report.returned_points > 0)
                     .then(|| format!("{}, not exported", pluralize(&report.returned_points, "point", "points"))),
             ),
-            ("amount", has_amounts.then(|| format!("{}{unit}", report.amount))),
+            ("amount", report.amount.as_ref().map(|amount| format!("{amount}{unit}"))),
             ("left over", report.remainder.clone()),
             ("get nothing", (report.rounded_to_zero > 0).then(|| format!("{unpaid}, because of rounding"))),
             ("cumulative", report.cumulative_amount.clone()),
@@ -310,7 +301,7 @@ impl Export {
 }
 
 fn too_large(_: AmountError) -> Failure {
-    Failure::usage("the amounts are too large", "use fewer --decimals, or a smaller --budget")
+    Failure::usage("the amounts are too large", "use fewer --decimals, or a smaller price")
 }
 
 fn left_out_text(left_out: &[LeftOut]) -> String {

@@ -167,7 +167,10 @@ pub(super) mod tests {
         let addresses: Vec<String> = (1..=1_001).map(|number| format!("0x{number:040}")).collect();
         let paid: Vec<_> = addresses.iter().map(|address| (address.as_str(), 1)).collect();
         let pieces = |count: usize| -> Vec<usize> {
-            safe_files(&sheet(&paid[..count], None, 18), None).iter().map(|file| file.split('\n').count()).collect()
+            safe_files(&sheet(&paid[..count], Some(5_000), 18), None)
+                .iter()
+                .map(|file| file.split('\n').count())
+                .collect()
         };
         assert_eq!((pieces(499), pieces(1_001)), (vec![501], vec![501, 501, 5]));
     }

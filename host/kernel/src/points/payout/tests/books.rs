@@ -56,7 +56,7 @@ fn earned(world: &World, name: &str) -> Option<i64> {
 }
 
 fn refusal(world: &mut World, request: PayoutRequest) -> PayoutError {
-    let reply = world.operate("", request.into_operation()).reply;
+    let reply = world.operate("", world.state.assume_same_books(request).into_operation()).reply;
     let Err(Rejection::Payout(error)) = reply else { panic!("{reply:?}") };
     error
 }
@@ -69,6 +69,39 @@ fn the_minimum_applies_per_address_and_not_to_a_member_that_left() {
     let (payout, rows) = close_with(&mut world, PayoutRequest::new("march", 60));
     assert_eq!(paid(&rows), [("a", 30), ("b", 30), ("d", 30)]);
     assert_eq!(payout.below_minimum, Share { members: 1, points: Points(30) });
+}
+
+#[test]
+fn an_address_whose_amount_is_rounded_to_0_keeps_its_points() {
+    let members = [("A", "shared"), ("B", "shared"), ("C", "c"), ("D", "d")];
+    // 40 points are worth one cent.
+    let terms = |name| PayoutRequest { price: rate("0.00025"), ..PayoutRequest::new(name, 0) };
+    let mut world = network(9, &members);
+    leave(&mut world, "D");
+    let (payout, rows) = close_with(&mut world, terms("march"));
+    assert_eq!(paid(&rows), [("a", 20), ("b", 20)]);
+    assert_eq!((payout.below_minimum, earned(&world, "D")), (Share { members: 2, points: Points(40) }, Some(20)));
+
+    rounds(&mut world, 2);
+    assert!(paid(&close_with(&mut world, terms("april")).1).contains(&("c", 40)));
+
+    let mut earlier = network_at(FeatureLevel(14), 9, &members);
+    assert_eq!(close_with(&mut earlier, terms("march")).1.len(), 4);
+}
+
+#[test]
+fn points_that_are_worth_nothing_wait_until_the_table_of_members_fills() {
+    for (rows_factor, expected) in [(9, Some(30)), (1, None)] {
+        let mut world = network(rows_factor, &[("A", "a"), ("B", "b"), ("C", "c")]);
+        leave(&mut world, "A");
+        rounds(&mut world, 2);
+        close_with(&mut world, PayoutRequest { price: rate("0.00001"), ..PayoutRequest::new("march", 0) });
+
+        rounds(&mut world, 24 * (PAYOUT_WAIT_DAYS - 1));
+        assert_eq!(earned(&world, "A"), Some(30));
+        rounds(&mut world, 24 * 3);
+        assert_eq!(earned(&world, "A"), expected);
+    }
 }
 
 #[test]
@@ -166,7 +199,11 @@ fn a_preview_marks_new_and_changed_addresses() {
     give_address(&mut world, "C", "c").unwrap();
     rounds(&mut world, 1);
 
-    let Ok(PayoutPlan::New(_, rows)) = world.state.plan_payout(&PayoutRequest::new("april", 0)) else { panic!() };
+    let Ok(PayoutPlan::New(_, rows)) =
+        world.state.plan_payout(&world.state.assume_same_books(PayoutRequest::new("april", 0)))
+    else {
+        panic!()
+    };
     let changes = [(1, Some(last[1].address.clone())), (2, None)];
     let changes = changes.map(|(position, before)| AddressChange { position, before });
     assert_eq!(world.address_changes(&rows), changes);

@@ -245,6 +245,8 @@ impl Year {
                 by_address.entry(address).or_default().push((account.node(), account.due(until_ms)));
             }
         }
+        let rate = Price::new(Basis::Rate, price.0, Decimals::new(price.1)).unwrap();
+        by_address.retain(|_, nodes| rate.amount(nodes.iter().map(|(_, due)| *due as u64).sum(), 0) != Ok(0));
         by_address.retain(|_, nodes| {
             nodes.iter().map(|(_, due)| due).sum::<i64>() >= minimum
                 || nodes
@@ -254,11 +256,8 @@ impl Year {
         });
         let due: i64 = self.accounts.iter().map(|account| account.due(until_ms)).sum();
 
-        let terms = PayoutRequest {
-            price: Price::new(Basis::Rate, price.0, Decimals::new(price.1)).ok(),
-            until,
-            ..PayoutRequest::new(&name, minimum as u64)
-        };
+        let terms = PayoutRequest { price: Some(rate), until, ..PayoutRequest::new(&name, minimum as u64) };
+        let terms = state.assume_same_books(terms);
         let Ok(PayoutPlan::New(planned, planned_rows)) = state.plan_payout(&terms) else { panic!("no plan") };
         let has_warned = state.repriced_by(&planned).next().is_some();
         let request = previewed(state, terms);

@@ -24,13 +24,16 @@ use crate::response::ChangeResponse;
 
 /// Closes a payout: moves the earned points of all members with a payout address out, and stores one row for each.
 ///
+/// The field `after` must name the cluster's last payout, so that a cluster on an old disk pays nothing twice.
+///
 /// A name is closed only once, whatever its capitals. Repeating the request moves nothing, and returns the same payout
 /// with `repeated`. Another price, minimum or cut-off gets `other_terms`. If payouts need approvals, the close pays the rows of its request. pingward
 /// sends no money.
 #[utoipa::path(post, path = "/v1/payouts", operation_id = "close_payout", tag = "operator", params(DryRunQuery), request_body = ClosePayoutBody,
     responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
         (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
-        (status = 409, description = "bad_cut_off, other_terms"), (status = 412, description = "changed")))]
+        (status = 400, description = "after_missing"),
+        (status = 409, description = "after_outdated, after_unknown, bad_cut_off, other_terms"), (status = 412, description = "changed")))]
 pub async fn close(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -39,6 +42,7 @@ pub async fn close(
     let mut request = parse(&body)?;
     let until_ms = cut_off::parse(body.until.as_deref(), body.tz.as_deref())?;
     wait_for_validators(&app).await?;
+    check_after(&app, request.clone()).await?;
 
     // A repeated request is answered before the cut-off is computed, because history may no longer reach back that far.
     if until_ms.is_some() || body.dry_run {
@@ -80,6 +84,17 @@ async fn wait_for_validators(app: &App) -> Result<(), Problem> {
     Ok(())
 }
 
+/// The kernel checks the payer's last payout too, but only after the cut-off was computed, and not during an upgrade.
+async fn check_after(app: &App, request: PayoutRequest) -> Result<(), Problem> {
+    let Some(after) = request.after else { return Ok(()) };
+    let freshness = app.await_linearizable().await?;
+    let checked = app.read(freshness, move |state| match state.payout(&request.name) {
+        Some(_) => Ok(()),
+        None => state.check_after(&after),
+    });
+    Ok(checked.await?.body?)
+}
+
 /// The answer for a name that is closed already; `None` if no payout has the name.
 async fn answer_if_closed(
     app: &App,
@@ -116,11 +131,15 @@ fn parse(body: &ClosePayoutBody) -> Result<PayoutRequest, Problem> {
     let minimum = u64::try_from(body.minimum.unwrap_or(1))
         .map_err(|_| bad_field("minimum", "expected a number of points that is not negative"))?;
     payout::check_name(&body.name)?;
+    if body.after.as_deref().is_some_and(|after| payout::check_name(after).is_err()) {
+        return Err(bad_field("after", "expected the name of a payout, such as `2027-01`, or `none`"));
+    }
 
     let digest = body.preview_digest.as_deref().map(str::parse::<Digest>).transpose();
     let digest = digest.map_err(|error| bad_field("preview_digest", error))?;
 
-    Ok(PayoutRequest { price: parse_price(body)?, digest, ..PayoutRequest::new(&body.name, minimum) })
+    let after = body.after.clone();
+    Ok(PayoutRequest { price: parse_price(body)?, digest, after, ..PayoutRequest::new(&body.name, minimum) })
 }
 
 fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
@@ -132,7 +151,9 @@ fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
         (None, None) => return Ok(None),
     };
 
-    let decimals = body.decimals.unwrap_or(0);
+    let Some(decimals) = body.decimals else {
+        return Err(bad_field("decimals", "a price needs those of its currency, such as 2 for euros or 18 for ether"));
+    };
     if decimals > MAX_DECIMALS {
         return Err(bad_field("decimals", format!("a currency has at most {MAX_DECIMALS}")));
     }
@@ -165,7 +186,7 @@ fn compute_preview(
 ) -> Result<ChangeResponse<PayoutAnswer>, Problem> {
     // The rows and the digest must come from the same state.
     let plan = part.group.read(|state| plan_preview(state, &body.reason, request, now_ms))?;
-    let NewPayout { draft, digest, waits_in } = match plan {
+    let NewPayout { draft, digest, waits_in, lacks_after } = match plan {
         PreviewPlan::Closed(payout) => {
             let is_new = false;
             return Ok(closed(&payout, is_new));
@@ -175,8 +196,8 @@ fn compute_preview(
 
     let mut preview = draft.finish(&part.store, body.all_rows)?;
     preview.warnings.extend(waits_in.map(warnings::about_request));
-    if request.price.is_some() && body.decimals.is_none() {
-        preview.warnings.push(warnings::about_missing_decimals());
+    if lacks_after {
+        preview.warnings.push(warnings::about_missing_after());
     }
 
     let preview = Some(PayoutPreview { later, preview_digest: digest.map(|digest| digest.to_string()), ..preview });
@@ -196,11 +217,18 @@ struct NewPayout {
     digest: Option<Digest>,
     /// The number of the request in which the payout waits for approvers, if there is one.
     waits_in: Option<u64>,
+    /// Whether the close would be refused because it does not name the payer's last payout.
+    lacks_after: bool,
 }
 
 fn plan_preview(state: &Cluster, reason: &str, request: &PayoutRequest, now_ms: u64) -> Result<PreviewPlan, Problem> {
     state.check_reason(reason)?;
     state.repeats_payout(request)?;
+
+    // A preview pays nothing, and a name that the request has is checked already.
+    let has_after = request.after.is_some();
+    let request = &state.assume_same_books(request.clone());
+    let lacks_after = request.after.is_some() && !has_after;
 
     match state.plan_payout(request)? {
         PayoutPlan::Closed(payout) => Ok(PreviewPlan::Closed(Box::new(payout))),
@@ -208,7 +236,7 @@ fn plan_preview(state: &Cluster, reason: &str, request: &PayoutRequest, now_ms: 
             let digest = state.payout_digest(request.until.as_ref(), &rows);
             let draft = Draft::new(state, payout, rows, now_ms);
             let waits_in = state.requested_close(request).map(|(open, ..)| open.number);
-            Ok(PreviewPlan::New(Box::new(NewPayout { draft, digest, waits_in })))
+            Ok(PreviewPlan::New(Box::new(NewPayout { draft, digest, waits_in, lacks_after })))
         }
     }
 }

@@ -12,8 +12,12 @@ use kernel::{Feature, State as Cluster};
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
     if !payout.has_paid() {
-        let text = "Nobody would be paid, and the name would still be used up. Owners set their addresses with \
-                    `pingward owner payout-address`.";
+        let cause = if payout.below_minimum.members > 0 {
+            "No address has enough points for the minimum and the price."
+        } else {
+            "Owners set their addresses with `pingward owner payout-address`."
+        };
+        let text = format!("Nobody would be paid, and the name would still be used up. {cause}");
         warnings.push(PayoutWarning::new(Code::Empty, text));
     }
 
@@ -93,10 +97,9 @@ pub fn about_request(number: u64) -> PayoutWarning {
     PayoutWarning::new(Code::Requested, text)
 }
 
-pub fn about_missing_decimals() -> PayoutWarning {
-    let text = "No decimals are given, so each amount is rounded down to a whole token. Give the decimals of the currency, \
-                such as 2 for euros or 18 for ether.";
-    PayoutWarning::new(Code::NoDecimals, text)
+pub fn about_missing_after() -> PayoutWarning {
+    let text = "This preview was not compared with your books. The close must name your last payout.";
+    PayoutWarning::new(Code::NoAfter, text)
 }
 
 /// The runs of letters and of digits in a name, without capitals and leading zeros: `Week05` gives `week` and `5`.

@@ -12,7 +12,7 @@ const GROUPS = {
   paid: "Are paid",
   later: "Keep their points: earned after the cut-off",
   without_address: "Keep their points: no payout address",
-  below_minimum: "Keep their points: below the minimum",
+  below_minimum: "Keep their points: below the minimum, or worth 0",
   withheld: "Keep their points: expelled",
 };
 
@@ -64,9 +64,10 @@ function Preview({ preview }) {
 }
 
 /** Empty fields are left out, so that the node applies its defaults and its checks. */
-function readTerms({ name, until, tz, price, basis, decimals, minimum }) {
+function readTerms({ name, after, until, tz, price, basis, decimals, minimum }) {
   return {
     name: name.trim(),
+    after: after.trim(),
     minimum: Number(minimum),
     ...(until.trim() && { until: until.trim(), tz }),
     ...(price.trim() && { [basis]: price.trim() }),
@@ -81,6 +82,7 @@ export const closePayout = {
   isHarmful: true,
   fields: html`
     <${ExactField} label="Name, such as 2027-01" name="name" required />
+    <${ExactField} label='The last payout in your own books, or "none"' name="after" required />
     <div class="field-row">
       <${ExactField} label="Last month or day to pay; empty for all" name="until" placeholder="YYYY-MM" />
       <select name="tz" aria-label="Time zone">${ZONES.map((zone) => html`<option defaultSelected=${zone === "UTC"}>${zone}</option>`)}</select>
@@ -91,7 +93,7 @@ export const closePayout = {
         <option value="rate">per point</option><option value="budget">for all points (a budget)</option>
       </select>
     </div>
-    <label>Decimals of the currency, such as 2 for euros or 18 for ether<input name="decimals" type="number" min="0" max="30" /></label>
+    <label>Decimals of the currency, which a price needs, such as 2 for euros or 18 for ether<input name="decimals" type="number" min="0" max="30" /></label>
     <label>Minimum: the nodes of an address with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
   async preview(values) {
     const body = readTerms(values);

@@ -38,10 +38,11 @@ function Rows({ payout }) {
 function Content({ payout }) {
   const { rate, budget, returned } = payout;
   const exportAs = (format) => code(`pingward payout export ${payout.name} --format ${format}`);
+  const price = rate || budget ? "" : " --rate TOKENS --decimals N";
   const facts = {
     "One line per address": exportAs("csv"),
-    "For a Safe wallet": exportAs("safe"),
-    "As a Merkle tree": exportAs("merkle"),
+    "For a Safe wallet": exportAs(`safe${price}`),
+    "As a Merkle tree": exportAs(`merkle${price}`),
     "Digest of the rows": code(payout.digest),
   };
   const period = cutOffOf(payout) ? `earned before ${cutOffOf(payout)}` : payout.round && `through round ${payout.round}`;

@@ -1,4 +1,4 @@
-//! The price of each payout in an export: the one that it was closed with, or else a budget from the command line.
+//! The price of each payout in an export: the one that it was closed with, or else one from the command line.
 
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
@@ -10,9 +10,7 @@ use super::Export;
 #[derive(Debug)]
 pub struct Prices {
     pub decimals: Decimals,
-    /// Whether neither a payout nor an option names the decimals.
-    pub lacks_decimals: bool,
-    /// One for each payout. `None` means one token for a point.
+    /// One for each payout. Without any price, the export has only points.
     pub each: Vec<Option<Price>>,
 }
 
@@ -26,6 +24,13 @@ impl Export {
     pub(super) fn prices(&self, payouts: &[PayoutView]) -> Result<Prices, Failure> {
         let paying = payouts.iter().rev().filter(|payout| has_points(payout));
         let named = self.decimals.or_else(|| paying.chain(payouts.last()).find_map(|payout| payout.terms.decimals));
+        let has_given_price = self.rate.is_some() || self.budget.is_some() || !self.earlier_budget.is_empty();
+        if has_given_price && named.is_none() {
+            let hint = "add --decimals, such as 2 for euros, 6 for USDC or 18 for ether";
+            return Err(Failure::usage("a price needs the decimals of its currency", hint));
+        }
+
+        // Without a price, no amount has these decimals.
         let decimals = Decimals::new(named.unwrap_or(0));
         let stored: Vec<u8> = payouts.iter().filter(|it| has_points(it)).filter_map(|it| it.terms.decimals).collect();
 
@@ -43,7 +48,10 @@ impl Export {
         for (payout, budget) in payouts.iter().zip(self.budgets(payouts)?) {
             let is_last = each.len() + 1 == payouts.len();
             let option = if is_last { "--budget ".into() } else { format!("--earlier-budget {}=", payout.name) };
-            let given = budget.map(|tokens| parse_budget(&option, tokens, decimals)).transpose()?;
+            let given = match self.rate.as_deref().filter(|_| is_last) {
+                Some(rate) => Some(parse_rate(rate, decimals)?),
+                None => budget.map(|tokens| parse_budget(&option, tokens, decimals)).transpose()?,
+            };
 
             // The exported payout must not lose digits.
             let is_convertible =
@@ -64,12 +72,15 @@ impl Export {
             each.push(price);
         }
 
-        // A guessed budget would move money.
-        if !lacking.is_empty() && each.iter().any(Option::is_some) {
-            let message = "cumulative amounts need the budget of each payout that was closed without a price";
-            return Err(Failure::usage(message, format!("add {}", lacking.join(" "))));
+        // A guessed price would move money.
+        if !lacking.is_empty() && (self.format.is_for_ethereum() || each.iter().any(Option::is_some)) {
+            let message = "this export has amounts, so it needs the price of each payout that was closed without one";
+            let decimals = if named.is_none() { " --decimals N" } else { "" };
+            let is_last_lacking = payouts.last().is_some_and(has_points) && each.last() == Some(&None);
+            let rate = if is_last_lacking { "; --rate can take the place of --budget" } else { "" };
+            return Err(Failure::usage(message, format!("add {}{decimals}{rate}", lacking.join(" "))));
         }
-        Ok(Prices { decimals, lacks_decimals: named.is_none(), each })
+        Ok(Prices { decimals, each })
     }
 
     /// The budget that the options give to each payout.
@@ -98,6 +109,11 @@ fn stored_price(terms: &PayoutTerms) -> Option<Price> {
     Some(Price { basis, value, decimals: Decimals::new(terms.decimals.unwrap_or(0)) })
 }
 
+fn parse_rate(tokens: &str, decimals: Decimals) -> Result<Price, Failure> {
+    Price::new(Basis::Rate, tokens, decimals)
+        .map_err(|error| Failure::usage(format!("cannot use `--rate {tokens}`"), error.to_string()))
+}
+
 /// Unlike [`Price::new`], this accepts zero, which stands for an earlier payout that was never paid.
 fn parse_budget(option: &str, tokens: &str, decimals: Decimals) -> Result<Price, Failure> {
     let units = decimals.parse(tokens);
@@ -112,7 +128,7 @@ fn conflict(payout: &PayoutView, stored: &Price, decimals: Decimals) -> Failure 
     let value = &stored.value;
     let own = stored.decimals.get();
     let other =
-        if stored.decimals == decimals { "another budget".into() } else { format!("{} decimals", decimals.get()) };
+        if stored.decimals == decimals { "another price".into() } else { format!("{} decimals", decimals.get()) };
 
     Failure::usage(
         format!("the payout {name} was closed with {option} {value} --decimals {own}, and this export has {other}"),

@@ -5,7 +5,7 @@ use kernel::points::payout::PayoutRow;
 use kernel::{NodeId, Points};
 
 use super::super::sheet::SAFE_HEADER;
-use super::super::sheet::tests::{FIRST, SECOND, add, sheet};
+use super::super::sheet::tests::{FIRST, SECOND, add, rows, sheet};
 use super::super::tests::{payout, priced_payout};
 use super::*;
 
@@ -48,8 +48,8 @@ fn an_empty_payout_has_only_a_csv_file() {
 
 #[test]
 fn a_cumulative_tree_has_the_addresses_of_earlier_payouts() {
-    let mut sheet = sheet(&[(FIRST, 3), (SECOND, 4)], None, 2);
-    add(&mut sheet, &[(SECOND, 5)], None);
+    let mut sheet = sheet(&[(FIRST, 3), (SECOND, 4)], Some(700), 2);
+    add(&mut sheet, &[(SECOND, 5)], Some(500));
     let Contents { files, root, .. } = export("--format merkle --cumulative").contents(&sheet, false).unwrap();
     let tree: serde_json::Value = serde_json::from_slice(&files[0]).unwrap();
     assert_eq!([0, 1].map(|at| tree["values"][at]["value"][1].as_str().unwrap()), ["300", "900"]);
@@ -94,7 +94,10 @@ fn each_payout_with_points_and_no_price_needs_exactly_one_budget() {
     assert_eq!(budgets("--budget 9 --earlier-budget january=0").unwrap(), "0 - 9");
 
     assert_eq!(budgets("--budget 9").unwrap_err().hint.unwrap(), "add --earlier-budget january=TOKENS");
-    assert_eq!(budgets("--earlier-budget january=1").unwrap_err().hint.unwrap(), "add --budget TOKENS");
+    assert_eq!(budgets("--rate 2").unwrap_err().hint.unwrap(), "add --earlier-budget january=TOKENS");
+    assert!(
+        budgets("--earlier-budget january=1").unwrap_err().hint.unwrap().starts_with("add --budget TOKENS; --rate")
+    );
     for wrong in ["march=1", "january=1,000", "january=1 --earlier-budget january=1"] {
         assert!(budgets(&format!("--budget 9 --earlier-budget {wrong}")).unwrap_err().is_usage_error, "{wrong}");
     }
@@ -107,10 +110,10 @@ fn a_stored_price_needs_no_option_and_yields_to_none() {
     first.terms.budget = Some("100".into());
     let mut payouts = [first, priced_payout()];
 
-    for options in ["", "--decimals 2 --earlier-budget january=100.00"] {
+    for options in ["", "--rate 0.250", "--decimals 2 --earlier-budget january=100.00"] {
         assert_eq!(prices(options, &payouts).unwrap(), "100 0.25");
     }
-    for options in ["--budget 5", "--decimals 18", "--earlier-budget january=1000"] {
+    for options in ["--budget 5", "--rate 0.5", "--decimals 18", "--earlier-budget january=1000"] {
         assert!(prices(options, &payouts).unwrap_err().message.contains("was closed with"), "{options}");
     }
 
@@ -129,14 +132,29 @@ fn a_stored_price_needs_no_option_and_yields_to_none() {
 }
 
 #[test]
-fn defaults_that_are_rarely_meant_get_a_warning() {
-    let count = |options, payout| {
-        let export = export(options);
-        export.warnings(&export.prices(&[payout]).unwrap()).count()
-    };
-    let options = ["", "--budget 5", "--budget 5 --decimals 0", "--format safe", "--format merkle"];
-    assert_eq!(options.map(|options| count(options, payout())), [0, 1, 0, 1, 2]);
-    assert_eq!(count("--format merkle", priced_payout()), 0);
+fn no_amount_rests_on_a_default() {
+    let payouts = [payout()];
+    for options in ["--format safe", "--format merkle", "--format merkle --decimals 18"] {
+        let refusal = export(options).prices(&payouts).unwrap_err();
+        assert!(refusal.is_usage_error && refusal.hint.unwrap().contains("--rate"), "{options}");
+    }
+    for options in ["--budget 5", "--rate 1", "--format safe --rate 1"] {
+        assert!(export(options).prices(&payouts).unwrap_err().hint.unwrap().contains("--decimals"), "{options}");
+    }
+
+    assert_eq!(prices("--format json", &payouts).unwrap(), "-");
+    assert_eq!(prices("--format merkle", &[priced_payout()]).unwrap(), "0.25");
+    assert!(try_export("--rate 1 --budget 5 --decimals 0").is_err());
+}
+
+#[test]
+fn a_rate_of_1_sends_one_token_for_each_point() {
+    let command = export("--format safe --rate 1 --decimals 0");
+    let Prices { decimals, each } = command.prices(&[payout()]).unwrap();
+    let mut sheet = Sheet::new(decimals);
+    sheet.add(&rows(&[(FIRST, 30)]), each[0].as_ref(), |_| false).unwrap();
+    let files = command.contents(&sheet, true).unwrap().files;
+    assert_eq!(files, [format!("{SAFE_HEADER}native,,{FIRST},30,\n").into_bytes()]);
 }
 
 #[test]
