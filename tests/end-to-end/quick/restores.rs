@@ -8,6 +8,7 @@ use cluster::kit::{
     Process, Site, get, if_present, last_round, run, run_err, seal_record, start_followers, start_group, start_super,
     try_get, until, wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
+use serde_json::Value;
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -27,13 +28,24 @@ fn files(site: &Site) -> Vec<(std::path::PathBuf, Option<Vec<u8>>)> {
     files
 }
 
-/// Runs a command that must fail and change no file. Returns its error.
+/// Runs a command that must fail, name the option that overrides, and change no file. Returns its error.
 #[track_caller]
-fn refusal(site: &Site, line: &str) -> String {
+fn refusal_without(option: &str, site: &Site, line: &str) -> String {
     let before = files(site);
     let (code, error) = run_err(&site.folder, &words(line));
-    assert!(code == 1 && error.contains("--force") && files(site) == before, "{error}");
+    assert!(code == 1 && error.contains(option), "{error}");
+    run_err(&site.folder, &words(&format!("{line} --yes")));
+    assert!(files(site) == before, "{line} has changed a file");
     error
+}
+
+#[track_caller]
+fn refusal(site: &Site, line: &str) -> String {
+    refusal_without("--force", site, line)
+}
+
+fn shell(site: &Site, script: &str) {
+    assert!(Command::new("sh").args(["-ec", script]).current_dir(&site.folder).status().unwrap().success());
 }
 
 #[test]
@@ -123,6 +135,44 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     alone.run_ok(&close);
     assert!(alone.run_ok(&["changes"]).contains("gave up the super super-2"));
     assert!(alone.run_ok(&words("audit --output json")).contains("confirmed"));
+}
+
+#[test]
+fn a_restore_gives_up_the_payout_of_a_fork_only_with_its_option() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    running.stop();
+    shell(&site, "cp -a data copy");
+
+    // Each start begins a term, so the side of the backup gets the longer log.
+    for _ in 0..3 {
+        let _running = site.start();
+        site.run_ok(&words("cluster backup lab.backup --force"));
+    }
+    shell(&site, "mv data longer; mv copy data");
+    let running = site.start();
+    site.run_ok(&words("payout close january --after none --yes"));
+    running.stop();
+    shell(&site, "cp -a data paid");
+
+    for line in ["cluster restore lab.backup --replace", "cluster restore lab.backup --replace --force"] {
+        let error = refusal_without("--no-previous", &site, line);
+        assert!(error.contains("january") && error.contains("--previous"), "{error}");
+    }
+
+    let payouts_after = |line: &str| {
+        let restored: Value = serde_json::from_str(&site.run_ok(&words(&format!("{line} --json")))).unwrap();
+        restored["contents"]["payouts"].as_u64().unwrap()
+    };
+    assert_eq!(payouts_after("cluster restore lab.backup --replace --previous data"), 1);
+    assert_eq!(payouts_after("cluster restore lab.backup --replace --no-previous"), 0);
+    assert_eq!(payouts_after("cluster restore --replace"), 0, "the folder with the payout is rejected");
+
+    // An operator has moved the newer folder aside, and started the old disk.
+    shell(&site, "rm -r data*; mv paid data.old; mv longer data");
+    let error = refusal_without("--no-previous", &site, "cluster restore --replace");
+    assert!(error.contains("january") && error.contains("data.old"), "{error}");
+    assert_eq!(payouts_after("cluster restore --replace --previous data.old"), 1);
 }
 
 #[test]

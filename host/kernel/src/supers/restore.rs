@@ -34,6 +34,7 @@ pub mod lineage;
 mod losses;
 pub mod memory;
 pub mod missed;
+mod payouts;
 pub mod plan;
 pub mod recovery;
 pub mod report;

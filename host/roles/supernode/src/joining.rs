@@ -10,7 +10,7 @@ use config::{Config, PeerAddress, parse_address};
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use kernel::supers::restore::branches::LogEnd;
-use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Rejection};
+use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Rejection, State};
 use net::dial::host_port;
 use net::grpc::Peer;
 use net::joining::client::CONNECT_TIMEOUT;
@@ -130,6 +130,7 @@ impl SetupService {
             ancestors: state.ancestors().iter().map(|genesis| genesis.0.to_vec()).collect(),
             restored_ms: state.lineage().restored_ms,
             log_ends: state.log_ends().map(write_log_end).collect(),
+            payouts: write_payouts(state, node, time_ms),
             public_url: self.public_url.clone().unwrap_or_default(),
             supers: state.meta.seats.iter().map(|row| format!("{}@{}", row.holder.node, row.holder.address)).collect(),
             ..answer
@@ -322,6 +323,14 @@ impl SetupService {
 
 fn write_log_end(end: LogEnd) -> pb::LogEnd {
     pb::LogEnd { genesis: end.genesis.0.to_vec(), index: end.index.0, term: end.term.map(|term| term.0) }
+}
+
+/// Any key can ask for a description, but only a super with a permit needs this long list, to compare its files.
+fn write_payouts(state: &State, caller: NodeId, now_ms: u64) -> Vec<Vec<u8>> {
+    if !state.permits(now_ms).any(|permit| permit.role == TrustedRole::Super && permit.used_by == Some(caller)) {
+        return Vec::new();
+    }
+    state.payout_fingerprints().iter().map(|fingerprint| fingerprint.0.to_vec()).collect()
 }
 
 fn caller<T>(request: &Request<T>) -> Result<(NodeId, SocketAddr), Status> {

@@ -4679,6 +4679,9 @@ pub struct DescribeAnswer {
     pub replicas: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "17")]
     pub replicas_at: u64,
+    /// A fingerprint of each payout, 32 bytes each. Only a super that may rejoin gets them.
+    #[prost(bytes = "vec", repeated, tag = "18")]
+    pub payouts: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogEnd {

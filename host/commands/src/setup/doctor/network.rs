@@ -492,6 +492,7 @@ mod tests {
             replicas: Vec::new(),
             replicas_at: 0,
             log_ends: Vec::new(),
+            payouts: [].into(),
             time_ms: 0,
             clock_ahead_ms: 0,
             suspected_offset_ms: None,

@@ -87,6 +87,8 @@ pub struct LogEnd {
 impl LogEnd {
     /// Whether this log has all committed entries of the other. As in Raft, the term decides first: a leader that is cut off
     /// appends entries whose indexes the majority uses for other ones.
+    ///
+    /// The answer can be wrong if a super has run on an old copy of its disk, so [payouts](super::payouts) are compared too.
     pub(super) fn covers(self, other: Self) -> bool {
         if self.genesis != other.genesis {
             return false;
@@ -197,8 +199,18 @@ impl State {
         root(self) == root(other)
     }
 
-    /// Whether this state knows all that `other` knows. Without a common root, the times decide.
+    /// Whether this state knows all that `other` knows.
     pub(super) fn includes(&self, other: &Self) -> bool {
+        self.ends_after(other) && self.has_payouts_of(other)
+    }
+
+    /// Whether a payout shows that the two states have different entries at the same log index.
+    pub(super) fn has_split_log_with(&self, other: &Self) -> bool {
+        self.ends_after(other) && !self.has_payouts_of(other) || other.ends_after(self) && !other.has_payouts_of(self)
+    }
+
+    /// Whether this state's logs reach as far as that of `other`. Without a common root, the times decide.
+    fn ends_after(&self, other: &Self) -> bool {
         if self.meta.cluster.genesis == other.meta.cluster.genesis || self.shares_root_with(other) {
             return self.log_ends().any(|end| end.covers(other.log_end()));
         }

@@ -8,7 +8,6 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -17,7 +16,7 @@ use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};
 use super::report::{Difference, PREVIOUS_FOLDER, Subject};
 use super::{balances, memory, seals};
-use crate::base::limits::{COMPENSATIONS, LIST_CHANGE_ROWS, PAYOUT_NAME_CHARS, RETURNED_ROWS};
+use crate::base::limits::{COMPENSATIONS, LIST_CHANGE_ROWS, RETURNED_ROWS};
 use crate::machine::settings::Purpose;
 use crate::members::Member;
 use crate::members::list::rows::ListRow;
@@ -112,13 +111,6 @@ impl State {
     pub fn other_supers_of(&self, earlier: &Self) -> Vec<Super> {
         let holders = earlier.meta.seats.iter().map(|row| &row.holder).chain(earlier.awaited_supers());
         holders.filter(|holder| !self.meta.has_seat(holder.node)).cloned().collect()
-    }
-
-    /// This state's copy of a payout of another state. Its number may differ, and either may have its second name.
-    pub fn same_payout(&self, payout: &Payout) -> Option<&Payout> {
-        self.payouts
-            .values()
-            .find(|own| own.digest == payout.digest && second_name(own).eq_ignore_ascii_case(&second_name(payout)))
     }
 
     /// Whether this state has a payout of another state with all its returns.
@@ -224,7 +216,7 @@ where
             paid.subtract_all(&paid_by(self.state.same_payout(payout), &rows));
             if self.state.same_payout(payout).is_none() {
                 let is_name_taken = self.state.payout(&payout.name).is_some();
-                let name = if is_name_taken { second_name(payout) } else { payout.name.clone() };
+                let name = if is_name_taken { payout.second_name() } else { payout.name.clone() };
                 self.run(Vec::from([Recovery::Payout(Payout { name, ..payout.clone() }, rows.clone())]))?;
             }
 
@@ -278,14 +270,6 @@ fn paid_by(payout: Option<&Payout>, rows: &[PayoutRow]) -> Totals {
     paid
 }
 
-/// The name that a payout gets if the other side of a fork has closed other rows under its name.
-fn second_name(payout: &Payout) -> String {
-    let [a, b, c, ..] = payout.digest.0;
-    let suffix = format!("-{a:02x}{b:02x}{c:02x}");
-    let name = payout.name.strip_suffix(&suffix).unwrap_or(&payout.name);
-    name.chars().take(PAYOUT_NAME_CHARS - suffix.len()).chain(suffix.chars()).collect()
-}
-
 /// Beyond the limit, none is stored, so the new incarnation becomes the first branch.
 fn store_branches(branches: Vec<Branch>, corrections: Corrections) -> Vec<Recovery> {
     let rows: usize = branches.iter().map(|branch| 1 + branch.added.iter().len()).sum();
@@ -299,6 +283,9 @@ fn describe_fork(backup: &State, later: &State) -> Vec<Difference> {
     let mut details = Vec::new();
     if !later.includes(backup) {
         details.push("it lacks a part of the backup, so the backup's decisions stay where both differ");
+    }
+    if later.has_split_log_with(backup) {
+        details.push("it has continued the backup's log in another way, so the points of only one side count");
     }
     if !later.shares_root_with(backup) {
         details.push("an earlier restore did not store its balances, so points that it lost may still be missing");

@@ -78,6 +78,9 @@ pub enum RestoreError {
         file: PathBuf,
         why: String,
     },
+    /// A data folder that no operator has rejected has these payouts, and the restored cluster would not.
+    #[error("the restore would give up payouts of this data folder: {}; nothing was restored", names.join(", "))]
+    LostPayouts { folder: PathBuf, names: Vec<String> },
     /// The node's key or data folder cannot be used.
     #[error(transparent)]
     Key(#[from] KeyError),
@@ -129,6 +132,7 @@ impl RestoreError {
             | Self::OwnState { file, .. }
             | Self::Move { folder: file, .. }
             | Self::Previous { file, .. }
+            | Self::LostPayouts { folder: file, .. }
             | Self::Read { file, .. }
             | Self::Write { draft: file, .. } => Some(file),
             Self::Role { config }
@@ -164,6 +168,11 @@ impl RestoreError {
                 folder.display()
             ),
             Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
+            Self::LostPayouts { folder, .. } => format!(
+                "to keep them, restore with --previous {}, which merges both states. To give them up, or if the folder is \
+                 of another cluster, name a backup and add --no-previous",
+                folder.display()
+            ),
             Self::Write { draft, .. } => format!("check the disk; if {} exists, remove it before you try again", draft.display()),
             Self::Refused { problem, .. } => problem.hint.clone(),
             Self::Rename { .. } => "check the folder and the disk".into(),

@@ -14,7 +14,8 @@ use super::{RestoreError, old_folders, other_supers};
 /// The data folder from which decisions that followed the backup are applied again.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Previous<'a> {
-    /// The config's folder, or that with `.old` after its name, unless it was rejected. The restore continues if neither can be used.
+    /// The config's folder, or that with `.old` after its name, unless it was rejected. The restore continues if neither can be
+    /// used, unless one has a payout that would be lost.
     #[default]
     Beside,
     /// The restore fails if this folder cannot be used.
@@ -90,6 +91,8 @@ pub(super) fn read_previous(
                     continue;
                 }
                 match read_folder(backup, &folder, warnings) {
+                    // `check_payouts_are_kept` names the payouts, and the operator decides whether to merge them.
+                    Ok(surviving) if surviving.state.has_paid_beside(backup) => {}
                     Ok(surviving) => return Ok(Some(surviving)),
                     Err(why) => warnings.push(format!("{} was not used: {why}", folder.display())),
                 }
@@ -97,6 +100,28 @@ pub(super) fn read_previous(
             Ok(None)
         }
     }
+}
+
+/// Fails if the restored cluster lacks a payout of a data folder that the operator has not rejected, now or earlier.
+pub(super) fn check_payouts_are_kept(
+    cluster: &State,
+    previous: Previous<'_>,
+    data_dir: &Path,
+) -> Result<(), RestoreError> {
+    if matches!(previous, Previous::None) {
+        return Ok(());
+    }
+
+    let kept = cluster.payout_fingerprints();
+    for folder in old_folders::candidates(data_dir).filter(|folder| !old_folders::is_rejected(folder)) {
+        // A damaged folder is a common reason for a restore. `read_previous` reports it if the restore needs it.
+        let Ok(files) = read_files(&folder, &mut Vec::new()) else { continue };
+        let names: Vec<String> = files.state.payouts_outside(&kept).map(|payout| payout.name.clone()).collect();
+        if !names.is_empty() {
+            return Err(RestoreError::LostPayouts { folder, names });
+        }
+    }
+    Ok(())
 }
 
 /// Says what an operator may overlook when rejecting these states, of which the first is the newest.
@@ -118,10 +143,10 @@ fn warn_about_rejection(backup: &State, rejected: &[State], warnings: &mut Vec<S
         warnings.push(format!("this replaces {} with the cluster of an older data folder", newest.meta.cluster));
     }
 
-    let lost = related.payouts.values().filter(|payout| backup.same_payout(payout).is_none());
-    let names: Vec<&str> = lost.map(|payout| payout.name.as_str()).collect();
+    let kept = backup.payout_fingerprints();
+    let names: Vec<&str> = related.payouts_outside(&kept).map(|payout| payout.name.as_str()).collect();
     if !names.is_empty() {
-        warnings.push(format!("these payouts are undone, so their points can be paid again: {}", names.join(", ")));
+        warnings.push(format!("these payouts are undone: {}", names.join(", ")));
     }
 }
 
@@ -142,8 +167,8 @@ fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Res
     }
 
     let mut payout_rows = BTreeMap::new();
-    for (number, payout) in later.state.payouts.iter().filter(|(_, it)| backup.same_payout(it).is_none()) {
-        payout_rows.insert(*number, later.payout_rows(payout).map_err(|error| error.to_string())?);
+    for payout in later.state.payouts_outside(&backup.payout_fingerprints()) {
+        payout_rows.insert(payout.number, later.payout_rows(payout).map_err(|error| error.to_string())?);
     }
     Ok(SurvivingFiles { state: later.state.clone(), payout_rows })
 }

@@ -3,11 +3,13 @@
 //! Only an operator on this machine starts this. A thief with a super's key can pretend to have restored a backup, and
 //! would take over the whole group if the others followed on their own.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use config::{Config, PeerAddress, Role};
 use futures_util::future::join_all;
+use kernel::Digest;
 use kernel::supers::permits::{Applicant, TrustedRole, return_secret};
 use kernel::supers::restore::branches::LogEnd;
 use kernel::supers::restore::missed::Missed;
@@ -106,9 +108,9 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
     let has_state = state_file.try_exists()?;
     let OwnFiles { stopped, supers } =
         if has_state { OwnFiles::from_state(&config.data_dir) } else { OwnFiles::from_token(&config.data_dir) };
-    let RestoredGroup { token, log_ends } = find_restored(config, supers).await?;
+    let group = find_restored(config, supers).await?;
 
-    let (missed_rounds, overridden) = match check_files(stopped, &log_ends) {
+    let (missed_rounds, overridden) = match check_files(stopped, &group) {
         Ok(rounds) => (rounds, None),
         Err(refusal) if is_forced => (0, Some(refusal)),
         Err(refusal) => return Err(refusal),
@@ -119,11 +121,11 @@ pub async fn rejoin(config: &Config, is_forced: bool) -> Result<Rejoined, Rejoin
     }
     let replaced = if has_state { Some(old_folders::move_away(&config.data_dir)?) } else { None };
     files::create_private_dir(&config.data_dir)?;
-    files::replace_file(&token_file(&config.data_dir), token.to_string().as_bytes())?;
+    files::replace_file(&token_file(&config.data_dir), group.token.to_string().as_bytes())?;
 
     let mut warnings = Vec::from_iter(overridden.as_ref().map(ToString::to_string));
     warnings.extend(old_folders::take_back_own_files(&config.data_dir).err());
-    Ok(Rejoined { cluster: token.cluster, replaced, missed_rounds, warnings })
+    Ok(Rejoined { cluster: group.token.cluster, replaced, missed_rounds, warnings })
 }
 
 /// What the data folder of this super contains.
@@ -156,15 +158,21 @@ impl OwnFiles {
 }
 
 /// Fails unless the cluster is known to have all decisions of the files. Returns the number of rounds that it lacks.
-fn check_files(stopped: Result<Option<StoppedSuper>, StoreError>, cluster: &[LogEnd]) -> Result<u64, RejoinError> {
+fn check_files(stopped: Result<Option<StoppedSuper>, StoreError>, cluster: &RestoredGroup) -> Result<u64, RejoinError> {
     let Some(stopped) = stopped? else { return Ok(0) };
-    if cluster.is_empty() {
+    if cluster.log_ends.is_empty() {
         return Err(RejoinError::OldRelease);
     }
 
-    let missed = stopped.missed_by(cluster)?.ok_or(RejoinError::ShortHistory)?;
+    // Payouts need no history, so the refusal names them even if the other decisions are unknown.
+    let replayed = stopped.missed_by(&cluster.log_ends)?;
+    let mut missed = replayed.clone().unwrap_or_default();
+    missed.add_payouts(&stopped.state, &cluster.payouts);
     if missed.has_decisions() {
         return Err(RejoinError::Decisions(missed));
+    }
+    if replayed.is_none() {
+        return Err(RejoinError::ShortHistory);
     }
     Ok(missed.rounds)
 }
@@ -173,6 +181,8 @@ fn check_files(stopped: Result<Option<StoppedSuper>, StoreError>, cluster: &[Log
 struct RestoredGroup {
     token: JoinToken,
     log_ends: Vec<LogEnd>,
+    /// The fingerprints of its payouts.
+    payouts: BTreeSet<Digest>,
 }
 
 /// Asks these supers, and those of the config.
@@ -211,5 +221,5 @@ async fn ask(
     client.check(&config.cluster_id, &applicant, &secret).await?;
 
     let token = JoinToken { role: Role::Super, cluster, supers: description.supers, secret, expires_ms: None };
-    Ok(RestoredGroup { token, log_ends: description.log_ends })
+    Ok(RestoredGroup { token, log_ends: description.log_ends, payouts: description.payouts })
 }

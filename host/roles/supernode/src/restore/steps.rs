@@ -12,7 +12,7 @@ use local::files::STATE_FILE;
 use store::Backup;
 
 use super::draft::{Draft, DraftFiles};
-use super::previous::{own_log, read_previous};
+use super::previous::{check_payouts_are_kept, own_log, read_previous};
 use super::{Previous, RestoreError, RestoreOptions, Restored, old_folders};
 
 /// A restore that has passed its checks.
@@ -51,7 +51,8 @@ impl Restoration<'_> {
         // 3. Commands start the new incarnation and recover the later changes, so an audit derives the same state.
         let (cluster, other_supers) = self.write_incarnation(&draft, &base, surviving)?;
 
-        // 4. The old folders change only once the draft is complete.
+        // 4. The old folders change only once the draft is complete, and has their payouts.
+        check_payouts_are_kept(&cluster, self.options.previous, &config.data_dir)?;
         let replaced = self.replace_data(draft.close())?;
 
         // 5. The cluster is restored, so any further problem is only a warning.

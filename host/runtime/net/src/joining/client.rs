@@ -1,5 +1,6 @@
 //! Calls to the setup service of a super.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use kernel::checks::service::Service;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::{Applicant, TrustedRole};
 use kernel::supers::restore::branches::LogEnd;
-use kernel::{ClusterId, Genesis, LogIndex, NodeId, Term, VersionRange};
+use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId, Term, VersionRange};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -59,6 +60,8 @@ pub struct Description {
     pub restored_ms: u64,
     /// How far the cluster includes each incarnation; empty from releases before 0.11.0.
     pub log_ends: Vec<LogEnd>,
+    /// The fingerprints of the cluster's payouts; empty unless this node is a super that may rejoin.
+    pub payouts: BTreeSet<Digest>,
     /// The replica ids of the group's members, and the index of the committed entry that lists them; 0 if unknown.
     pub replicas: Vec<u64>,
     pub replicas_at: u64,
@@ -162,6 +165,7 @@ impl SetupClient {
                 replicas: answer.replicas,
                 replicas_at: answer.replicas_at,
                 log_ends: answer.log_ends.into_iter().map(read_log_end).collect::<Option<_>>().ok_or_else(invalid)?,
+                payouts: answer.payouts.into_iter().map(read_fingerprint).collect::<Option<_>>().ok_or_else(invalid)?,
                 round_trip: call_back_port.is_none().then(|| start.elapsed()),
                 public_url: parse_public_url(&answer.public_url).ok(),
                 cluster: cluster.map(|cluster| cluster.parse().map_err(|_| invalid())).transpose()?,
@@ -219,6 +223,10 @@ fn read_log_end(end: pb::LogEnd) -> Option<LogEnd> {
         index: LogIndex(end.index),
         term: end.term.map(Term),
     })
+}
+
+fn read_fingerprint(bytes: Vec<u8>) -> Option<Digest> {
+    bytes.try_into().ok().map(Digest)
 }
 
 pub(super) fn admit_request(cluster: &str, applicant: &Applicant, secret: &[u8]) -> pb::AdmitRequest {

@@ -103,8 +103,9 @@ impl fmt::Display for Exclusion {
             Self::Diverged { common, committed } => write!(
                 f,
                 "the leader has other entries after {common} than this replica, which has committed entries up to \
-                 {committed}: a super of the group lost data. Save this state with `pingward cluster backup --read \
-                 local`, compare the supers, then empty the data_dir of those that are wrong and add them again"
+                 {committed}: a super of the group lost data. Keep this data folder, which may have the only \
+                 copy of a payout. Stop all supers, run `pingward cluster restore --replace --keep-supers` here, start \
+                 this super, and run `pingward cluster rejoin` on the others"
             ),
             Self::Replaced { by, cluster } => write!(
                 f,

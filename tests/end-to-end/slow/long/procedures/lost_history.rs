@@ -109,7 +109,7 @@ impl Operator {
         }
         if !has_newer_backup {
             let report = self.supers[0].run_ok(&["cluster", "confirm-restore", "--dry-run"]);
-            assert!(report.contains("history (") && report.contains("with your exports"), "{report}");
+            assert!(report.contains("history ("), "{report}");
         }
         self.operate(&format!("{confirm} --yes"));
         self.wait_for_copies();

@@ -16,20 +16,20 @@ use kernel::supers::restore::report::{EXAMPLES, PREVIOUS_FOLDER, Subject};
 const WITHOUT_FILES: [&str; 7] = [
     "  the supers that were not kept, and all validators, named operators, invitations and join tokens",
     "may be lost too, because no files of a super showed what followed the backup:",
-    "  payouts, returns and claims: the next payout would pay the points of a lost one again",
+    "  payouts, returns and claims: the next close says how to repeat a lost payout",
     "  expulsions and key replacements: the refused keys could connect again",
     "  withdrawals of sets of validators, until a validator returns: new keys files would trust those sets again",
     "  owners, payout addresses, approvers and settings: a closed network could be open, hidden addresses public",
     "  points, new nodes, bans, classes, approved endpoints and maintenance",
 ];
 
-/// The files of an old disk end when it was stopped, so their time does not show this loss.
-const HISTORY_WARNING: &str = "the validators under `history` have seen rounds or records that the old disk lacks. Unless \
-    a backup has brought them back, a payout among them would be paid again: compare `pingward payout list` with your exports";
+/// A payout that was closed again lacks the points that only the other side of a fork had, and the lost payout has paid them.
+const MERGE_ADVICE: &str = "the restore has merged two histories. If you have ever closed a lost payout again, close one more \
+    payout with `--until` the cut-off or time of your last one, and send nothing for it";
 
 /// List what a restore has lost, and let the cluster close payouts again
 ///
-/// First repeat the lost changes that still matter. A payout that is lost would be paid a second time.
+/// First repeat the lost changes that still matter.
 ///
 /// The command refuses while a super that the restore has kept has not rejoined. It also refuses if the cluster has lost
 /// history, as after the return of an old disk: run `pingward cluster restore --replace` first.
@@ -112,16 +112,19 @@ fn hold_text(status: &RestoreStatus, length: Length) -> Option<String> {
     let mut text = report_text(status.unconfirmed.as_ref()?, length);
     if !status.awaited_supers.is_empty() {
         let names = field(&status.awaited_supers);
-        text += &sentences(&format!("not rejoined: {names}; a payout that only these supers know would be paid again"));
+        text += &sentences(&format!("not rejoined: {names}; a decision that only these supers know would be lost"));
     }
     Some(text)
 }
 
 /// Whether the restore has read a previous data folder. After a fork, the report has a conflict instead of a time.
 pub(super) fn has_used_files(report: &RestoreView) -> bool {
+    report.recovered_until_ms.is_some() || has_merged(report)
+}
+
+fn has_merged(report: &RestoreView) -> bool {
     let mut conflicts = report.lost.iter().filter(|kind| kind.kind == Subject::Conflicts.name());
-    report.recovered_until_ms.is_some()
-        || conflicts.any(|kind| kind.examples.iter().any(|name| name == PREVIOUS_FOLDER))
+    conflicts.any(|kind| kind.examples.iter().any(|name| name == PREVIOUS_FOLDER))
 }
 
 pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
@@ -138,9 +141,6 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     match report.recovered_until_ms {
         Some(until_ms) => {
             lines.push(format!("  all that came after {}, where the super's files end", time(until_ms)));
-            lines.push(
-                "  any payout after that time, as with an old copy of a disk; its points would be paid again".into(),
-            );
         }
         None if has_used_files(report) => {
             lines.push("  all that neither that state nor the previous data folder has".into())
@@ -148,8 +148,8 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
         None => lines.extend(WITHOUT_FILES.map(String::from)),
     }
 
-    if report.lost.iter().any(|kind| kind.kind == Subject::History.name()) {
-        lines.push(HISTORY_WARNING.into());
+    if has_merged(report) {
+        lines.push(MERGE_ADVICE.into());
     }
     if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
         lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());

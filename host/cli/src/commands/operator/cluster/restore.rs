@@ -25,6 +25,7 @@ use super::confirm_restore::{Length, has_used_files, report_text};
 /// automatically, and no node is judged before it has reconnected.
 ///
 /// The command refuses while a super that it knows has a leader. If only one super has lost its data, replace that super.
+/// It also refuses to give up a payout of the data folder or of data.old, unless you add --no-previous.
 ///
 /// If the previous data folder has survived, its validators return, and what followed the backup is applied again or
 /// listed as lost. Named operators, invitations and join tokens are not restored. The cluster closes no payout until an
@@ -49,7 +50,7 @@ pub struct Restore {
     /// The previous data folder of any stopped super; the default is the config's, or that with `.old` after its name
     #[arg(long, value_name = "DIR")]
     previous: Option<PathBuf>,
-    /// Apply nothing again, to undo a mistake or a theft; later restores skip that folder too
+    /// Apply nothing again, not even payouts, to undo a mistake or a theft; later restores skip that folder too
     #[arg(long, conflicts_with = "previous", requires = "file")]
     no_previous: bool,
     /// Restore although the group works, as for a rehearsal; on a super of that group, this stops the others for good
