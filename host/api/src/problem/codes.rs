@@ -125,7 +125,7 @@ codes! {
         "add `--after NAME`, or `--after none` before your first payout; take the name from your own books, and not from the cluster";
     AfterOutdated "after_outdated" 409 "the cluster has later payouts than the payer's books",
         "somebody else has closed them, or the books lack them",
-        "look at each with `pingward payout show NAME`, and send it unless it was sent; then name the last one with `--after NAME`";
+        "look at each with `pingward payout show NAME`, and send it only if its cut-off or time is later than that of your last payout, and nobody has sent it; then name the last one with `--after NAME`";
     AfterUnknown "after_unknown" 409 "the cluster lacks the last payout in the payer's books",
         "the name is mistyped, or the cluster has started from an old disk or backup",
         "check the name; if it is right, restore a backup that has this payout, or else close each lost payout again, oldest first, with `--until TIME` for its cut-off or time and without a minimum or price, and send nothing for it";

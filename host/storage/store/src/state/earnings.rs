@@ -44,6 +44,8 @@ pub struct Income {
     pub penalties: i64,
     /// Points that operators gave.
     pub compensations: i64,
+    /// The part of the compensations that a restore has issued again. Those points are older than their date.
+    pub reissued: i64,
     /// All other changes of the key's earned points and wallet together: claims, payouts, transfers and fees.
     pub moved: i64,
 }
@@ -122,6 +124,7 @@ fn tally(
         reader,
         meta: meta::read(reader)?.unwrap_or_default(),
         edges_ms,
+        restores: restore::read_all(reader)?,
         keys: line_keys_between(reader, from_ms, to_ms)?,
         cost: *cost,
         earnings: Earnings {
@@ -152,6 +155,7 @@ struct Tally<'a> {
     reader: &'a ReadTransaction,
     meta: Meta,
     edges_ms: &'a [u64],
+    restores: Vec<restore::LostTime>,
     /// All lines and rounds of the periods lie between these keys.
     keys: (LineKey, LineKey),
     cost: usize,
@@ -213,16 +217,20 @@ impl Tally<'_> {
             let Some(row) = lines.get(key.as_slice())? else { continue };
             let line = line::decode_row(&key, row.value())?;
             let place = self.place(self.meta.ordered_ms(line.index, line.now_ms));
+            // All steps of a restore have its time, and no operator can act before the restored super starts.
+            let is_of_restore = self.restores.iter().any(|restore| restore.to_ms == line.now_ms);
             let Some(income) = self.income(earner, place) else { continue };
 
+            let points = signed_points(&line, is_own);
             let sum = if line.kind == LineKind::Penalty {
                 &mut income.penalties
             } else if line.kind == LineKind::Compensation {
+                income.reissued = income.reissued.saturating_add(if is_of_restore { points } else { 0 });
                 &mut income.compensations
             } else {
                 &mut income.moved
             };
-            *sum = sum.saturating_add(signed_points(&line, is_own));
+            *sum = sum.saturating_add(points);
         }
         Ok(())
     }
@@ -240,7 +248,7 @@ impl Tally<'_> {
             self.warn(0, until_ms, Caveat::Deleted { until_ms });
         }
 
-        for restore::LostTime { from_ms, to_ms } in restore::read_all(self.reader)? {
+        for restore::LostTime { from_ms, to_ms } in self.restores.clone() {
             self.warn(from_ms, to_ms, Caveat::Restored { from_ms, to_ms });
         }
         for rewind in self.meta.time.as_ref().map(|time| time.rewinds.clone()).unwrap_or_default() {

@@ -2,7 +2,8 @@
 //!
 //! That part is the balance minus the income since then, as `earnings` reports it. For example, a member with 100
 //! points who earned 30 since the cut-off is paid 70. So a claim takes the oldest points first, and a returned row
-//! counts as old.
+//! counts as old. So do the points that a restore has issued again: a payout that the cluster has lost may have paid them,
+//! and must take them when it is closed again.
 //!
 //! Later rounds and penalties change balance and income alike, so the difference stays right while the command is in
 //! flight.
@@ -64,7 +65,7 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     let mut limits = Vec::with_capacity(balances.len());
     let mut later = MembersAndPoints::default();
     for (Balance { number, earned, .. }, periods) in balances.into_iter().zip(&since.income) {
-        let income: i64 = periods.iter().map(|income| Amounts::of(income).points).sum();
+        let income: i64 = periods.iter().map(|income| Amounts::of(income).points - income.reissued).sum();
         limits.push((number, Points(earned.0.saturating_sub(income))));
         if income > 0 {
             later.members += 1;

@@ -106,6 +106,7 @@ impl Income {
         self.deductions = self.deductions.saturating_add(other.deductions);
         self.penalties = self.penalties.saturating_add(other.penalties);
         self.compensations = self.compensations.saturating_add(other.compensations);
+        self.reissued = self.reissued.saturating_add(other.reissued);
         self.moved = self.moved.saturating_add(other.moved);
     }
 }
