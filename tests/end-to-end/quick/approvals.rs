@@ -21,8 +21,8 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
     let error = refused(&format!("{set} --key alice.key"));
     assert!(error.contains("not signed by bob, carol") && error.contains("pingward sign"), "{error}");
     run(&format!("{set} --key alice.key --sign-only list.json"));
-    run("sign list.json --key bob.key");
-    run("submit list.json");
+    run("sign list.json --key bob.key --yes");
+    run("submit list.json --yes");
     assert!(run(&format!("policy approvers --api {api}")).contains("carol"));
 
     let staged: Value = serde_json::from_str(&run(&format!("policy stage ban {STRICT} --wait -o json"))).unwrap();
@@ -41,7 +41,7 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
     }
 
     run(&format!("policy approve ban {digest} --key carol.key --sign-only approval.json --api {api}"));
-    run(&format!("submit approval.json --api {api}"));
+    run(&format!("submit approval.json --yes --api {api}"));
     assert!(run(&swap).contains(&format!("{digest} decides the ban slot")));
     assert!(run(&format!("policy activate {digest}")).ends_with("approved by alice, carol\n"));
     until_event(api, "the approved policy to be active", || (active() == digest).then_some(()));

@@ -33,7 +33,7 @@ fn another_super_restores_a_backup() {
     let table = old.run_ok(&["cluster", "members", "--read", "local"]);
     assert!(table.contains("voter") && table.contains(&old.grpc), "{table}");
     let key = members["members"][0]["node"].as_str().unwrap().to_string();
-    let (code, text) = run_err(&old.folder, &["cluster", "remove", &key[..8]]);
+    let (code, text) = run_err(&old.folder, &["cluster", "remove", &key[..8], "--yes"]);
     assert!(code == 1 && text.contains("[quorum]") && text.contains("0 of 0 voters"), "{code}: {text}");
     let (code, text) = run_err(&old.folder, &["cluster", "promote", "super-1"]);
     assert!(code == 1 && text.contains("[already_member]"), "{code}: {text}");

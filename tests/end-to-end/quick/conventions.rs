@@ -1,6 +1,7 @@
 //! The rules that hold for every command. The tests walk the definition of the program, so they cover a new command or
 //! argument without a change. `pingward-follower` has a part of these commands, with the same arguments.
 
+mod confirmations;
 mod exit_codes;
 mod files;
 mod lists;

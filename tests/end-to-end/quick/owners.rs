@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use cluster::kit::strikes::{LENIENT, LONG_BAN, assert_no_strike, kill_until_missed};
 use cluster::kit::{
-    Process, Site, TIMEOUT, find_member, get, last_round, run, run_err, run_ok, start_followers, start_super, try_get,
+    Process, Site, TIMEOUT, find_member, get, last_round, run_err, run_ok, start_followers, start_super, try_get,
     until, wait_for_rounds,
 };
 use serde_json::Value;

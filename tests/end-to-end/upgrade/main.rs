@@ -71,7 +71,7 @@ fn turn_checks_on(site: &Site, declared: &WebServer) {
     let approved = WebServer::start(Ipv4Addr::LOCALHOST, "200 OK");
     site.run_ok(&["nodes", "set", "old", "--endpoint", &approved.address.to_string()]);
     wait_for_pool(2);
-    site.run_ok(&["cluster", "set", "checks.mode", "enforce"]);
+    site.run_ok(&["cluster", "set", "checks.mode", "enforce", "--yes"]);
     until_event(api, "an enforced check", || {
         find_member(api, "old").filter(|old| old["checks"]["mode"] == "enforce" && old["presence"] == "up")
     });
@@ -80,7 +80,7 @@ fn turn_checks_on(site: &Site, declared: &WebServer) {
 
 /// An earlier release cannot present an invitation, so an operator admits its key.
 fn close_the_network(old: &Path, site: &Site) {
-    site.run_ok(&["cluster", "set", "cluster.admission", "invited"]);
+    site.run_ok(&["cluster", "set", "cluster.admission", "invited", "--yes"]);
     let late = Site::of_follower(site.folder.parent().unwrap(), "late", site);
     let key = late.run_ok(&["key", "new"]);
     let refused = start(old, &late);
