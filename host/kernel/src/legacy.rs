@@ -1,4 +1,4 @@
-//! The rules of judgement, of the pool, of memory and of the config file that only earlier
+//! The rules of judgement, of the pool, of labels, of memory and of the config file that only earlier
 //! [feature levels](crate::machine::features) use.
 //!
 //! Supers follow them during a rolling upgrade, and audits and backtests when they replay old rounds. To learn today's
@@ -13,6 +13,7 @@ pub(crate) mod facts;
 pub(crate) mod first_merge;
 pub(crate) mod guard;
 mod hold;
+pub(crate) mod labels;
 mod memory;
 pub(crate) mod one_saved_memory;
 pub(crate) mod pool;

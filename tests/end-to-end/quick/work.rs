@@ -52,6 +52,12 @@ fn a_job_reports_bytes_and_the_pay_follows_them() {
     running.signal(Signal::HUP);
     wait_for_explanation(&site, "a", "got 750 points");
     wait_for_explanation(&site, "b", "has about 25 % of the `bytes`");
+    job("");
+    let labelled = get(&site.api, "/v1/nodes?role=follower")["nodes"].to_string();
+    assert!(!labelled.contains("\"bytes\""), "an hour without work ends the numbers of the hour before: {labelled}");
+    fs::write(site.folder.join("work.json"), "[]").unwrap();
+    let (code, text) = operate(&site, "nodes set --from work.json --remove-others --yes");
+    assert!(code == 1 && text.contains("names no labels to remove"), "{text}");
     job("b 5\n");
     wait_for_explanation(&site, "b", "got 1000 points");
     assert!(operate(&site, "changes").1.contains("set bytes for 2 nodes"));

@@ -17,7 +17,10 @@ pub struct LabelTableBody {
     /// One row for each member. A row that cannot be used is skipped, and counted in the answer. It can stop all
     /// other rows; see `refused`.
     pub rows: Vec<LabelRowBody>,
-    /// Also remove the labels that the rows name from all members without a row.
+    /// The keys of the table's labels, like the header of a file. Only a table without rows needs them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
+    /// Also remove the labels that `keys` and the rows name from all members without a row.
     #[serde(default)]
     pub remove_others: bool,
     /// Only return what would change.

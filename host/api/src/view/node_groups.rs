@@ -165,7 +165,7 @@ impl GroupTally {
 pub struct GroupTallies {
     /// Each member once.
     pub network: GroupTally,
-    /// By the value in lower case, because filters ignore capitals too. `None` has the members without the label.
+    /// By the normal form of the value, which filters compare too. `None` has the members without the label.
     pub groups: BTreeMap<Option<String>, GroupTally>,
 }
 
@@ -193,7 +193,7 @@ impl GroupTallies {
 
         let Some(label) = Self::label(state) else { return };
         for (value, spelling) in values(member, label) {
-            let new_group = || GroupTally { value: spelling.map(str::to_owned), ..GroupTally::default() };
+            let new_group = || GroupTally { value: spelling, ..GroupTally::default() };
             self.groups.entry(value).or_insert_with(new_group).add(node, member, state);
         }
     }
@@ -218,9 +218,9 @@ fn is_banned_by_operator(member: &Member, condition: Condition, state: &State) -
 }
 
 /// The keys of a member's groups, each with the member's spelling.
-fn values<'a>(member: &'a Member, label: &str) -> BTreeMap<Option<String>, Option<&'a str>> {
-    let items = labels::items(member.label(label).unwrap_or_default());
-    let mut values: BTreeMap<_, _> = items.map(|item| (Some(labels::normal_item(item)), Some(item))).collect();
+fn values(member: &Member, label: &str) -> BTreeMap<Option<String>, Option<String>> {
+    let items = labels::spelled_items(member.label(label).unwrap_or_default());
+    let mut values: BTreeMap<_, _> = items.into_iter().map(|(normal, item)| (Some(normal), Some(item))).collect();
     if values.is_empty() {
         values.insert(None, None);
     }

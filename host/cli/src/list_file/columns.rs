@@ -304,7 +304,10 @@ pub fn repeated_column(name: &str) -> Failure {
 fn label_value(key: &str, cell: &str) -> String {
     match whole_number(cell) {
         Ok(number) if key == WEIGHT => number.to_string(),
-        Ok(_) | Err(_) => cell.split_whitespace().collect::<Vec<_>>().join(" "),
+        Ok(_) | Err(_) => {
+            let lines = cell.split(|c: char| c.is_whitespace() && plain::changes_layout(c)).map(str::trim);
+            lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+        }
     }
 }
 

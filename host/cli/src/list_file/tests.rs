@@ -85,6 +85,12 @@ fn tables_of_spreadsheet_programs_are_read_as_meant() {
 }
 
 #[test]
+fn a_label_keeps_its_accents_and_spaces() {
+    let labels = "url,city,tier\nhttp://a.example,Sa\u{303}o\u{a0} Paulo,1.0\n";
+    assert_eq!(read(labels), ["2 http://a.example city=Sa\u{303}o\u{a0} Paulo tier=1.0"]);
+}
+
+#[test]
 fn each_row_of_a_table_is_read_or_counted() {
     let text = "http://a.example,DE\nurl,country\nhttp://b.example,DE\n#http://c.example,DE\n,FR\nd.example,FR\n\
                 http://e.example,Korea, South\nhttp://f.example http://g.example,DE\nhttp://h.example/f$release,DE\n";

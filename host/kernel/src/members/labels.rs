@@ -3,6 +3,7 @@
 //! Load balancers read `weight`. Policies can read any label, so a change is guarded and recorded as that of a class is.
 
 mod items;
+mod normal;
 pub mod numbers;
 pub mod table;
 pub mod wanted;
@@ -16,7 +17,8 @@ use core::str::FromStr;
 
 use minicbor::{Decode, Encode};
 
-pub use self::items::{items, normal_item};
+pub(crate) use self::items::items;
+pub use self::normal::{normal_items, spelled_items};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
@@ -84,9 +86,9 @@ pub fn parse_weight(value: &str) -> Option<u32> {
     value.parse().ok().filter(|weight| *weight <= MAX_WEIGHT)
 }
 
-/// Reads a label as policies do: digits, with an optional sign.
+/// Reads a label as policies do: digits, with an optional sign. `1.0` equals `1`.
 pub fn parse_number(value: &str) -> Option<i64> {
-    value.parse().ok().filter(|number| *number != NO_NUMBER)
+    normal::without_zero_fraction(value).parse().ok().filter(|number| *number != NO_NUMBER)
 }
 
 /// A semicolon separates the filters of a query, so a list that is written with semicolons gets commas.
@@ -207,10 +209,9 @@ impl LabelFilter {
         member.label(&self.key).is_some_and(|value| self.matches_value(value))
     }
 
-    /// Whether the filter selects a label with its key and this value. Capitals make no difference.
+    /// Whether the filter selects a label with its key and this value.
     pub fn matches_value(&self, value: &str) -> bool {
-        let wanted: Vec<_> = items(&self.value).map(normal_item).collect();
-        items(value).any(|item| wanted.contains(&normal_item(item)))
+        !normal_items(&self.value).is_disjoint(&normal_items(value))
     }
 }
 

@@ -2,8 +2,6 @@
 //!
 //! The console has a twin of this rule, `labelValues`.
 
-use alloc::string::String;
-
 /// A part that ends in these words is no name, and so belongs to the part before it.
 const ENDINGS: [&str; 3] = ["of", "the", "rep."];
 
@@ -43,11 +41,6 @@ pub fn items(value: &str) -> impl Iterator<Item = &str> {
         item
     });
     all.map(str::trim).filter(|item| !item.is_empty())
-}
-
-/// The form in which items are compared: capitals and a space after the comma make no difference.
-pub fn normal_item(item: &str) -> String {
-    item.to_lowercase().replace(", ", ",")
 }
 
 fn is_one_name(first: &str, second: &str) -> bool {

@@ -105,7 +105,7 @@ impl LabelChange {
 /// What the rows of a request would change.
 #[derive(Clone, Debug, Default)]
 pub struct LabelPlan {
-    /// The keys that the rows name.
+    /// The keys that the header and the rows name.
     pub keys: BTreeSet<String>,
     /// In ascending order of member.
     pub changes: Vec<LabelChange>,
@@ -158,10 +158,20 @@ impl LabelTable {
 }
 
 impl State {
-    /// With `removes_others`, the members without a row lose the labels that the rows name.
-    pub fn plan_labels(&self, rows: &[LabelRow], removes_others: bool) -> Result<LabelPlan, Rejection> {
-        let keys: BTreeSet<&String> = rows.iter().flat_map(|row| row.labels.keys()).collect();
+    /// With `removes_others`, the members without a row lose the labels that the header and the rows name.
+    pub fn plan_labels(
+        &self,
+        header: &[String],
+        rows: &[LabelRow],
+        removes_others: bool,
+    ) -> Result<LabelPlan, Rejection> {
+        let keys: BTreeSet<&String> = rows.iter().flat_map(|row| row.labels.keys()).chain(header).collect();
         check_keys(keys.iter().copied())?;
+        if removes_others && keys.is_empty() {
+            let cure = "Send CSV with a header such as `node,bytes`; a request to the API names them in `keys`";
+            return Err(Rejection::Malformed { what: format!("the table names no labels to remove. {cure}") });
+        }
+
         let mut plan = LabelPlan { keys: keys.into_iter().cloned().collect(), ..LabelPlan::default() };
         plan.number_keys = &self.number_labels() & &plan.keys;
         plan.notes.extend(self.check_other_key(rows, &plan.keys, removes_others)?);
@@ -235,19 +245,22 @@ impl State {
         }
 
         let deciding = self.deciding_labels();
-        let Some(given) =
-            keys.difference(&deciding).filter(|key| *key != WEIGHT).find(|key| is_number_column(rows, key))
-        else {
-            return Ok(None);
-        };
+        let mut unread = keys.difference(&deciding).filter(|key| *key != WEIGHT);
+        // Without rows, only a key that no member has shows that the header is wrong.
+        let given = unread.find(|key| is_number_column(rows, key) || (rows.is_empty() && self.is_new_label(key)));
+        let Some(given) = given else { return Ok(None) };
         let note = NumberNote::OtherKey { given: given.clone(), read };
 
         // The request means to replace earlier values, but this key has none.
-        if removes_others && self.members.values().all(|member| member.label(given).is_none()) {
+        if removes_others && self.is_new_label(given) {
             let cure = "Rename the column, or add the new label without `--remove-others`";
             return Err(Rejection::Malformed { what: format!("no label was set: {note}. {cure}") });
         }
         Ok(Some(note))
+    }
+
+    fn is_new_label(&self, key: &str) -> bool {
+        self.members.values().all(|member| member.label(key).is_none())
     }
 
     /// `rows_of` counts the rows that can mean each node.

@@ -1,6 +1,6 @@
 //! Finds the values of labels that a policy asks for, and that no member has.
 //!
-//! Values are compared as text. So after a typo, or after an export that writes `1.0` for `1`, a rule matches nobody.
+//! After a typo in a rule or in a label, the rule would match nobody without a sign.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::table::LabelChange;
-use super::{Labels, items, normal_item};
+use super::{Labels, normal_items, spelled_items};
 use crate::base::format::abridged_list;
 use crate::members::Member;
 use crate::members::list::sync::{RowEffect, SyncPlan};
@@ -118,7 +118,7 @@ impl State {
             let unchanged = self.members.iter().filter(|(node, _)| !changed.contains_key(node));
             let members = unchanged.map(|(_, member)| Sources::of(member)).chain(changed.values().copied());
             let labels: BTreeSet<&str> = members.filter_map(|sources| sources.get(key)).collect();
-            let present: BTreeSet<String> = labels.into_iter().flat_map(items).map(normal_item).collect();
+            let present: BTreeSet<String> = labels.into_iter().flat_map(normal_items).collect();
 
             let absent = values.iter().filter(|(normal, _)| !present.contains(*normal));
             missing.extend(absent.map(|(_, value)| format!("{key}={value}")));
@@ -131,8 +131,8 @@ fn wanted_by<'a>(policies: impl IntoIterator<Item = &'a PolicyRow>) -> Wanted {
     let mut wanted = Wanted::new();
     for column in policies.into_iter().flat_map(|row| row.description.columns()) {
         let Extra::Label(label) = column else { continue };
-        for value in label.filters().iter().flat_map(|filter| items(&filter.value)) {
-            wanted.entry(label.key.clone()).or_default().insert(normal_item(value), value.into());
+        for filter in label.filters() {
+            wanted.entry(label.key.clone()).or_default().extend(spelled_items(&filter.value));
         }
     }
     wanted

@@ -58,7 +58,10 @@ impl Extra {
             Self::AwayMs => members.map(|member| signed(state.away_ms(member))).collect(),
             Self::LastBanMs => members.map(|it| it.profile.last_ban.map_or(0, |ban| signed(ban.length_ms))).collect(),
             Self::LastBanEndMs => members.map(|it| it.profile.last_ban.map_or(0, |ban| signed(ban.end_ms))).collect(),
-            Self::Label(column) => column.values(&members.map(|member| member.label(&column.key)).collect::<Vec<_>>()),
+            Self::Label(column) => {
+                let labels: Vec<_> = members.map(|member| member.label(&column.key)).collect();
+                column.values(&labels, state.meta.level)
+            }
         }
     }
 }

@@ -1,11 +1,12 @@
 //! The extra columns for labels. A column has only numbers, so its name says what the policy wants to know.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Extra;
-use crate::members::labels::{LabelFilter, check_key, items, normal_item, parse_number};
+use crate::members::labels::{LabelFilter, check_key, items, normal_items, parse_number};
+use crate::{Feature, FeatureLevel, legacy};
 
 /// The bit operations of JavaScript reach this far.
 const FILTERS: usize = 32;
@@ -62,17 +63,25 @@ impl LabelColumn {
         if let Content::Matches(filters) = &self.content { filters } else { &[] }
     }
 
-    /// The column for members that have these values of the label.
-    pub fn values(&self, labels: &[Option<&str>]) -> Vec<i64> {
+    /// The column for members that have these values of the label, in a cluster at this level.
+    pub fn values(&self, labels: &[Option<&str>], level: FeatureLevel) -> Vec<i64> {
+        let is_current = level.has(Feature::SafeDefaults);
+        let number_of = if is_current { parse_number } else { legacy::labels::parse_number };
+        let items_of = if is_current { normal_items } else { legacy::labels::normal_items };
+
         match &self.content {
-            Content::Number => labels.iter().map(|label| label.and_then(parse_number).unwrap_or(NO_NUMBER)).collect(),
+            Content::Number => labels.iter().map(|label| label.and_then(number_of).unwrap_or(NO_NUMBER)).collect(),
             Content::Group => {
                 let mut groups = Groups::default();
-                by_value(labels, |value| groups.number_of(items(value).map(normal_item).collect::<BTreeSet<_>>()))
+                by_value(labels, |value| groups.number_of(items_of(value)))
             }
-            Content::Matches(filters) => by_value(labels, |value| {
-                filters.iter().enumerate().map(|(bit, filter)| i64::from(filter.matches_value(value)) << bit).sum()
-            }),
+            Content::Matches(filters) => {
+                let lists: Vec<_> = filters.iter().map(|filter| items_of(&filter.value)).collect();
+                by_value(labels, |value| {
+                    let present = items_of(value);
+                    lists.iter().enumerate().map(|(bit, wanted)| i64::from(!wanted.is_disjoint(&present)) << bit).sum()
+                })
+            }
         }
     }
 }
@@ -113,7 +122,7 @@ mod tests {
     #[test]
     fn a_column_matches_as_a_filter_of_the_command_line_does() {
         let labels = [Some("NZ"), Some("AU, nz"), None, Some("DE"), Some("nz"), Some("NZ,AU")];
-        let values = |name| LabelColumn::parse(name).unwrap().values(&labels);
+        let values = |name| LabelColumn::parse(name).unwrap().values(&labels, FeatureLevel::NEWEST);
         assert_eq!(values("label.country=NZ"), [1, 1, 0, 0, 1, 1]);
         assert_eq!(values("label.country=de,au;NZ"), [2, 3, 0, 1, 2, 3]);
         assert_eq!(values("label.country"), [1, 2, 0, 3, 1, 2]);
@@ -123,16 +132,34 @@ mod tests {
     fn a_number_has_64_bits_and_a_missing_one_is_not_0() {
         let column = LabelColumn::parse("number.bytes").unwrap();
         let numbers = ["0", "-7", "6000000000", "9223372036854775807"].map(Some);
-        assert_eq!(column.values(&numbers), [0, -7, 6_000_000_000, i64::MAX]);
+        assert_eq!(column.values(&numbers, FeatureLevel::NEWEST), [0, -7, 6_000_000_000, i64::MAX]);
         let others = [None, Some("1.5"), Some("1,000"), Some("6 GB"), Some("9223372036854775808")];
-        assert_eq!(column.values(&others), [NO_NUMBER; 5]);
+        assert_eq!(column.values(&others, FeatureLevel::NEWEST), [NO_NUMBER; 5]);
         assert_eq!(["number.", "number.a=1"].map(LabelColumn::parse), [None, None]);
     }
 
     #[test]
     fn spellings_that_match_the_same_filter_share_a_group() {
         let labels = [Some("Korea, Republic of"), Some("korea,republic of"), Some("Moldova, Republic of")];
-        assert_eq!(LabelColumn::parse("label.country").unwrap().values(&labels), [1, 1, 2]);
+        assert_eq!(LabelColumn::parse("label.country").unwrap().values(&labels, FeatureLevel::NEWEST), [1, 1, 2]);
+    }
+
+    #[test]
+    fn a_policy_gets_equal_values_for_equal_labels_and_earlier_levels_replay_as_they_were() {
+        let cities = ["São Paulo", "Sa\u{303}o Paulo", "são\u{a0}paulo", "são paulo"];
+        let tiers = ["1", "1.0", "1.1", "1.10"];
+        for (name, labels, earlier, newest) in [
+            ("label.city=São Paulo", cities, [1, 0, 0, 1], [1, 1, 1, 1]),
+            ("label.city=Sa\u{303}o  Paulo", cities, [0, 0, 0, 0], [1, 1, 1, 1]),
+            ("label.city", cities, [1, 2, 3, 1], [1, 1, 1, 1]),
+            ("label.tier=1;1.1", tiers, [1, 0, 2, 0], [1, 1, 2, 0]),
+            ("label.tier", tiers, [1, 2, 3, 4], [1, 1, 2, 3]),
+            ("number.tier", tiers, [1, NO_NUMBER, NO_NUMBER, NO_NUMBER], [1, 1, NO_NUMBER, NO_NUMBER]),
+        ] {
+            let column = LabelColumn::parse(name).unwrap();
+            assert_eq!(column.values(&labels.map(Some), FeatureLevel(14)), earlier, "{name}");
+            assert_eq!(column.values(&labels.map(Some), FeatureLevel::NEWEST), newest, "{name}");
+        }
     }
 
     #[test]
@@ -142,6 +169,9 @@ mod tests {
         for name in ["label.", "label.A", "label.a=", "label.a=x;,", "label.a=\n1", &with_filters(33), &too_long] {
             assert_eq!(LabelColumn::parse(name), None, "{name}");
         }
-        assert_eq!(LabelColumn::parse(&with_filters(32)).unwrap().values(&[Some("x")]), [i64::from(u32::MAX)]);
+        assert_eq!(
+            LabelColumn::parse(&with_filters(32)).unwrap().values(&[Some("x")], FeatureLevel::NEWEST),
+            [i64::from(u32::MAX)]
+        );
     }
 }

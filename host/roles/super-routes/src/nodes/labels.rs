@@ -134,7 +134,7 @@ fn plan(
     state.check_reason(&body.reason)?;
 
     let rows: Vec<LabelRow> = body.rows.iter().map(|row| resolve_row(row, named)).collect();
-    let plan = state.plan_labels(&rows, body.remove_others)?;
+    let plan = state.plan_labels(&body.keys, &rows, body.remove_others)?;
     let table = plan.table();
     let answer = LabelsSet { preview_digest: table.digest().to_string(), ..LabelsSet::of(&plan, state) };
 

@@ -9,7 +9,7 @@ use kernel::policies::interface::{
 };
 use kernel::policies::memory::schema::MemorySchema;
 use kernel::round::fact;
-use kernel::{Digest, Settings, Standing};
+use kernel::{Digest, FeatureLevel, Settings, Standing};
 use policy::samples::NOW_MS;
 
 use super::file::{self, Expect, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
@@ -434,7 +434,8 @@ fn implied_column(name: &str, rows: &[&Row]) -> Vec<i64> {
         }
         Some(Extra::AwayMs) => rows.iter().map(|row| row.away_ms).collect(),
         Some(Extra::Label(column)) => {
-            column.values(&rows.iter().map(|row| row.labels.0.get(&column.key)).collect::<Vec<_>>())
+            let labels: Vec<_> = rows.iter().map(|row| row.labels.0.get(&column.key)).collect();
+            column.values(&labels, FeatureLevel::NEWEST)
         }
         Some(Extra::Listed | Extra::LastBanMs | Extra::LastBanEndMs) | None => vec![0; rows.len()],
     }

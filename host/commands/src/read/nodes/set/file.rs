@@ -21,6 +21,8 @@ const FORMS: &str = "use CSV with a header such as `node,bytes`, or a JSON list 
 /// What a file contains.
 #[derive(Debug, Default)]
 pub struct LabelFile {
+    /// The keys of its labels. A header names them also if there is no row.
+    pub keys: Vec<String>,
     pub rows: Vec<LabelRowBody>,
     /// The line of each row, from 1. In JSON, it is the number of the object.
     pub lines: Vec<usize>,
@@ -32,6 +34,12 @@ struct Row {
     line: usize,
     /// The cells by the keys of their columns. An empty cell removes its label.
     cells: BTreeMap<String, String>,
+}
+
+struct Table {
+    /// The keys of the named columns.
+    keys: BTreeSet<String>,
+    rows: Vec<Row>,
 }
 
 struct Header {
@@ -52,10 +60,10 @@ impl LabelFile {
         let text = unify_line_ends(text);
         let mut file = Self::default();
         let is_json = text.trim_start().starts_with(['[', '{']);
-        let rows = if is_json { json_rows(&text)? } else { table_rows(&text, &mut file.skipped)? };
+        let Table { keys, rows } = if is_json { json_table(&text)? } else { csv_table(&text, &mut file.skipped)? };
 
-        let keys: BTreeSet<String> = rows.iter().flat_map(|row| row.cells.keys()).cloned().collect();
-        for key in keys.iter().filter(|key| *key != NODE) {
+        file.keys = keys.into_iter().filter(|key| key != NODE).collect();
+        for key in &file.keys {
             check_column(key, &rows)?;
         }
 
@@ -73,7 +81,7 @@ fn label_value(cell: String) -> Option<LabelValue> {
     if cell.is_empty() { None } else { Some(LabelValue::Text(cell)) }
 }
 
-fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<Row>, Failure> {
+fn csv_table(text: &str, skipped: &mut SkippedLines) -> Result<Table, Failure> {
     let mut lines = (1..).zip(text.lines()).filter(|(_, line)| is_content(line));
 
     // Titles and comments may precede the header.
@@ -102,7 +110,7 @@ fn table_rows(text: &str, skipped: &mut SkippedLines) -> Result<Vec<Row>, Failur
             skipped.add("cell_count", text, number);
         }
     }
-    Ok(rows)
+    Ok(Table { keys: seen.into_iter().cloned().collect(), rows })
 }
 
 /// A table that was copied from a ticket or a chat keeps the fence of its block.
@@ -140,7 +148,7 @@ fn header(line: &str) -> Option<Header> {
 }
 
 /// Reads a list of objects, or one object per line.
-fn json_rows(text: &str) -> Result<Vec<Row>, Failure> {
+fn json_table(text: &str) -> Result<Table, Failure> {
     let parsed: Result<Vec<JsonObject<'_>>, serde_json::Error> = if text.trim_start().starts_with('[') {
         serde_json::from_str(text)
     } else {
@@ -150,7 +158,10 @@ fn json_rows(text: &str) -> Result<Vec<Row>, Failure> {
         Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
     })?;
 
-    (1..).zip(&objects).map(|(number, object)| json_row(number, object)).collect()
+    let rows: Vec<Row> =
+        (1..).zip(&objects).map(|(number, object)| json_row(number, object)).collect::<Result<_, _>>()?;
+    let keys = rows.iter().flat_map(|row| row.cells.keys()).cloned().collect();
+    Ok(Table { keys, rows })
 }
 
 fn json_row(number: usize, object: &JsonObject<'_>) -> Result<Row, Failure> {
@@ -206,6 +217,11 @@ mod tests {
 
         assert_eq!(rows("node,zip,Country Code\na,01067,\"DE,AT\""), ["a country_code=DE,AT zip=01067"]);
         assert_eq!(rows("node,rack\na,3E1\nb,4e2"), ["a rack=3E1", "b rack=4e2"]);
+    }
+
+    #[test]
+    fn a_header_names_the_labels_also_without_rows() {
+        assert_eq!(LabelFile::parse("Bytes;Node;;stake\n").unwrap().keys, ["bytes", "stake"]);
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub struct TableOptions {
     #[arg(long, value_name = "FILE|-", group = "change")]
     #[arg(conflicts_with_all = ["node", "class", "endpoint", "endpoint_name", "labels", "removed_labels"])]
     pub from: Option<PathBuf>,
-    /// Also remove the file's labels from the nodes that have no row in it
+    /// Also remove the file's labels from the nodes that have no row in it; a file with only a header removes them from all
     #[arg(long, conflicts_with = "node")]
     remove_others: bool,
     /// Show all changes that the file would make, and make none
@@ -52,8 +52,9 @@ impl TableOptions {
         let api = connection.operator_api()?;
         let output = connection.output;
         let rows = std::mem::take(&mut file.rows);
+        let keys = if rows.is_empty() { file.keys.clone() } else { Vec::new() };
         let remove_others = self.remove_others;
-        let mut body = LabelTableBody { rows, remove_others, dry_run: true, preview_digest: None, reason };
+        let mut body = LabelTableBody { rows, keys, remove_others, dry_run: true, preview_digest: None, reason };
 
         let preview = send(&api, &body, &file).await?;
         let text = preview_text(&preview, if self.dry_run { usize::MAX } else { SHOWN_CHANGES });

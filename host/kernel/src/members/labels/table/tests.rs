@@ -15,7 +15,7 @@ fn row(names: &str, bytes: &str) -> LabelRow {
 }
 
 fn set(world: &mut World, rows: &[LabelRow], removes_others: bool) -> LabelPlan {
-    let plan = world.state.plan_labels(rows, removes_others).unwrap();
+    let plan = world.state.plan_labels(&[], rows, removes_others).unwrap();
     let reply = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).reply;
     assert_eq!(reply, Ok(Reply::Changed { count: plan.changes.len() as u64 }));
     plan
@@ -33,7 +33,7 @@ fn bytes(world: &World) -> [Option<&str>; 3] {
 fn a_table_is_one_line_of_the_change_log_and_has_only_what_changes() {
     let mut world = cluster(FeatureLevel::NEWEST);
     set(&mut world, &[row("A", "1"), row("B", "2")], false);
-    let plan = world.state.plan_labels(&[row("A", "5"), row("B", "2")], false).unwrap();
+    let plan = world.state.plan_labels(&[], &[row("A", "5"), row("B", "2")], false).unwrap();
     assert_eq!((plan.table().rows, plan.unchanged), (vec![(node("A"), vec![Some("5".into())])], 1));
 
     let writes = world.operate("hourly", Operation::SetLabelTable(plan.table().into())).writes;
@@ -58,7 +58,7 @@ fn members_without_a_row_keep_their_labels_unless_the_request_removes_them() {
 fn a_row_that_cannot_apply_is_skipped_with_its_reason() {
     let mut world = cluster(FeatureLevel::NEWEST);
     let skips = |world: &World, rows: &[LabelRow]| {
-        let plan = world.state.plan_labels(rows, false).unwrap();
+        let plan = world.state.plan_labels(&[], rows, false).unwrap();
         Vec::from_iter(plan.skipped.iter().map(|(at, skip)| (*at, skip.code())))
     };
 
@@ -93,18 +93,18 @@ fn a_plan_never_leaves_old_numbers_among_new_ones() {
     let mut world = cluster(FeatureLevel::NEWEST);
     set(&mut world, &[row("A", "1"), row("B", "2")], false);
     let misnamed = [row("A", "5"), row("Z", "6")];
-    assert!(!world.state.plan_labels(&misnamed, false).unwrap().is_refused);
-    assert!(world.state.plan_labels(&misnamed, true).unwrap().is_refused, "B would lose its label");
+    assert!(!world.state.plan_labels(&[], &misnamed, false).unwrap().is_refused);
+    assert!(world.state.plan_labels(&[], &misnamed, true).unwrap().is_refused, "B would lose its label");
 
     read_as_number(&mut world, "bytes");
     for second in [row("B", "6 GB"), row("B", "0.5"), row("B C", "6"), row("A", "6"), row("Z", "6")] {
         for removes_others in [false, true] {
-            let plan = world.state.plan_labels(&[row("A", "5"), second.clone()], removes_others).unwrap();
+            let plan = world.state.plan_labels(&[], &[row("A", "5"), second.clone()], removes_others).unwrap();
             assert!(plan.is_refused && plan.changes.is_empty(), "{second:?}");
         }
     }
 
-    let plan = world.state.plan_labels(&[row("A", "5"), row("B", "6"), row("Z", "7")], true).unwrap();
+    let plan = world.state.plan_labels(&[], &[row("A", "5"), row("B", "6"), row("Z", "7")], true).unwrap();
     assert_eq!((plan.changes.len(), plan.skipped.len()), (2, 1), "no member can have an old number");
 }
 
@@ -119,7 +119,7 @@ fn only_labels_that_a_policy_reads_are_converted() {
     let unreadable = NumberNote::Unreadable { key: "bytes".into(), count: 1, example: "5000.25".into() };
     assert_eq!(world.state.unreadable_numbers(&policy("flat")), [unreadable]);
 
-    let plan = world.state.plan_labels(&rows, false).unwrap();
+    let plan = world.state.plan_labels(&[], &rows, false).unwrap();
     assert_eq!(plan.table().rows, [(node("A"), vec![Some("5000".into())])]);
     assert_eq!(plan.notes, [NumberNote::Rounded { key: "bytes".into(), count: 1 }]);
 }
@@ -128,9 +128,28 @@ fn only_labels_that_a_policy_reads_are_converted() {
 fn numbers_under_another_key_get_a_note_and_replace_nothing() {
     let mut world = cluster(FeatureLevel::NEWEST);
     read_as_number(&mut world, "stake");
-    let notes = |value, removes_others| world.state.plan_labels(&[row("A", value)], removes_others).map(|it| it.notes);
+    let notes =
+        |value, removes_others| world.state.plan_labels(&[], &[row("A", value)], removes_others).map(|it| it.notes);
 
     assert_eq!(notes("5", false), Ok(vec![NumberNote::OtherKey { given: "bytes".into(), read: "stake".into() }]));
     assert!(notes("5", true).is_err());
     assert_eq!(notes("many", true), Ok(Vec::new()));
+}
+
+#[test]
+fn a_header_without_rows_ends_the_old_numbers() {
+    let mut world = cluster(FeatureLevel::NEWEST);
+    read_as_number(&mut world, "bytes");
+    set(&mut world, &[row("A", "1"), row("B", "2")], false);
+
+    let header = ["bytes".into()];
+    let kept = world.state.plan_labels(&header, &[], false).unwrap();
+    assert_eq!((kept.changes.len(), kept.others), (0, 2));
+    assert!(world.state.plan_labels(&[], &[], true).is_err(), "no header");
+    assert!(world.state.plan_labels(&["bytes_served".into()], &[], true).is_err(), "a wrong header");
+
+    let plan = world.state.plan_labels(&header, &[], true).unwrap();
+    world.operate("idle", Operation::SetLabelTable(plan.table().into())).reply.unwrap();
+    assert_eq!(bytes(&world), [None; 3]);
+    assert_eq!(world.state.plan_labels(&header, &[], true).unwrap().changes, [], "a second idle hour");
 }

@@ -2,7 +2,7 @@
 
 import { html, useMemo } from "../vendor/preact.js";
 import { compareTexts, count, number, splitList, time } from "../lib/format.js";
-import { hasLabel, labelValues } from "../lib/labels.js";
+import { distinctItems, hasLabel, labelValues } from "../lib/labels.js";
 import { reload } from "../lib/live.js";
 import { MAX_NODES, useNodeList } from "../lib/node-list.js";
 import { setQuery } from "../lib/router.js";
@@ -66,7 +66,7 @@ function ListFilters({ nodes, list, label = "" }) {
     return [
       all((node) => node.list?.name ?? []),
       all((node) => labels(node).map(([name]) => name)),
-      all((node) => labels(node).flatMap(([name, text]) => (name === key ? labelValues(text) : []))),
+      distinctItems(all((node) => labels(node).flatMap(([name, text]) => (name === key ? labelValues(text) : [])))),
     ];
   }, [nodes, key]);
   const setValue = (value) => setQuery({ label: value ? `${key}=${value}` : key });
