@@ -253,6 +253,7 @@ LISTS = [
             exact("no-slash", "/ext/bc/C/rpc", "/ext/bc/C/rpc"),
             exact("lacks-slash", "/health/", "/health", Curl.ERROR_STATUS),
             exact("extra-slash", "/healthz", "/healthz/", Curl.ERROR_STATUS),
+            raw("only-headers", OK + "Content-Length: 10\r\n\r\n", Curl.TRUNCATED),
         ],
         path="",
     ),

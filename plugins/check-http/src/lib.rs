@@ -36,6 +36,8 @@ const MAX_AHEAD: Limit = Limit { us: 300_000_000 };
 /// A time that is ahead by up to this many seconds gives no strike. The origin writes it, and the super compares it, so
 /// one of their clocks or time zones is the likely cause.
 const CLOCK_ERROR_S: i64 = 86_400;
+/// How much of a body the host reads if only the status matters. A broken server can send the headers and then nothing.
+const START_BYTES: u32 = 1;
 /// How much of a body the host reads if it must be a single number.
 const NUMBER_BYTES: u32 = 256;
 /// How much of a body is searched for a time, unless the config says where it is.
@@ -182,7 +184,7 @@ impl Http {
             Some(Source::Pointer(_) | Source::After(_) | Source::Chain(_)) => REPLY_BYTES,
             Some(Source::Body) if self.max_age.is_some() => TIME_BYTES,
             Some(Source::Body) => NUMBER_BYTES,
-            None => 0,
+            None => START_BYTES,
         }
     }
 

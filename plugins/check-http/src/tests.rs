@@ -42,9 +42,9 @@ fn encoded(name: &str, reply: Reply) -> Reply {
 }
 
 #[test]
-fn without_a_config_the_status_decides_and_no_body_is_read() {
+fn without_a_config_the_status_decides_once_the_body_has_begun() {
     let trial = trial("{}");
-    assert_eq!((trial.check.transport(), trial.request()), (Transport::Http, as_written(Request::get("/").read(0))));
+    assert_eq!((trial.check.transport(), trial.request()), (Transport::Http, as_written(Request::get("/").read(1))));
     assert_eq!(trial.judge(&truncated(encoded("gzip", ok("")))), (Passed, STATUS, 200));
     assert_eq!(trial.judge(&Reply::http(204, "")), (Passed, STATUS, 204));
     assert_eq!(trial.judge(&Reply::http(404, "")), (Failed, STATUS, 404));
@@ -55,7 +55,7 @@ fn without_a_config_the_status_decides_and_no_body_is_read() {
 #[test]
 fn the_config_can_list_the_statuses() {
     let trial = trial(r#"{"method":"HEAD","path":"/a?b","statuses":[301,401],"tls":true}"#);
-    assert_eq!((trial.check.transport(), trial.request()), (Transport::Https, Request::head("/a?b").read(0)));
+    assert_eq!((trial.check.transport(), trial.request()), (Transport::Https, Request::head("/a?b").read(1)));
     assert_eq!([301, 401, 200].map(|status| trial.judge(&Reply::http(status, "")).0), [Passed, Passed, Failed]);
 }
 
@@ -231,9 +231,9 @@ fn one_check_reads_the_time_and_a_file() {
 
 #[test]
 fn the_config_chooses_the_redirects_and_the_reason_says_why_one_was_not_followed() {
-    assert_eq!(trial(r#"{"path":"/","redirects":"none"}"#).request(), Request::get("/").read(0));
+    assert_eq!(trial(r#"{"path":"/","redirects":"none"}"#).request(), Request::get("/").read(1));
     let trial = trial(r#"{"path":"/","redirects":"any-host"}"#);
-    assert_eq!(trial.request(), Request::get("/").read(0).header(REDIRECTS, "any-host"));
+    assert_eq!(trial.request(), Request::get("/").read(1).header(REDIRECTS, "any-host"));
     let reply = Reply { headers: vec![("pingward-not-followed".into(), "leaves-tls".into())], ..Reply::http(302, "") };
     assert_eq!(trial.judge(&reply), (Failed, "answered {number}, a redirect from HTTPS to HTTP", 302));
 }

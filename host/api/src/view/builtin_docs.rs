@@ -201,6 +201,7 @@ const EARLIER_VERSIONS: &[&str] = &[
     "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4", // check-http
     "sha256:bac0f1255e11e3627113c5b20d1f261e3671e5e6bb542fec9b9ce7fc069194ed", // check-http
     "sha256:85d5629279a556c759ab66a6df099f1141154fabaec5f874003ace11a080ab4d", // check-http
+    "sha256:f4dd73e9398695b10a4e9c8261e0d0a93a5f0bc58622355bbe5973f09228699e", // check-http
     "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86", // check-ntp
     "sha256:97662dafca60918e1974a78c27d4a26e59607d5ff3bc608aa164fb36baa6996a", // check-ntp
     "sha256:482fc434e7c26eda6bca8998b4750fc8f7d2e673271f8e018b3c3b872c6f6b34", // check-tcp
