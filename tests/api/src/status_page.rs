@@ -62,6 +62,65 @@ async fn days_count_bans_and_goodbyes_and_outlast_their_rounds() {
 }
 
 #[tokio::test]
+async fn every_uptime_weighs_a_round_by_its_length() {
+    let mut rig = Rig::new().await.with_followers(5).await;
+    let start_ms = rig.group.now_ms().next_multiple_of(DAY_MS);
+    let set_interval = |ms: u64| json!({ "settings": { "round.interval_ms": ms }, "reason": "test" });
+
+    // A minute up in six rounds. A new length applies from the round after the next.
+    for round in 1..=5 {
+        rig.settle_at(&[], start_ms + round * 10_000).await;
+    }
+    assert_eq!(rig.operate("PUT", "/v1/settings", &set_interval(120_000)).await.status, StatusCode::ACCEPTED);
+    rig.settle_at(&[], start_ms + 60_000).await;
+
+    // Three minutes down in two rounds, because shorter rounds end the second one early.
+    rig.settle_at(&[1], start_ms + 180_000).await;
+    assert_eq!(rig.operate("PUT", "/v1/settings", &set_interval(10_000)).await.status, StatusCode::ACCEPTED);
+    rig.settle_at(&[1], start_ms + 240_000).await;
+
+    let days = rig.read("/v1/nodes/follower-1/days").await;
+    let today = &days["days"][89];
+    assert_eq!(sums(&days, 0), json!([6, 2, 0, 0]));
+    assert_eq!(json!([today["weights"]["up"], today["weights"]["down"]]), json!([60_000, 180_000]));
+
+    let node = rig.read("/v1/nodes/follower-1").await;
+    let listed = &rig.read("/v1/page/uptimes").await["uptimes"][id(1)];
+    let figures = [&today["up_percent"], &days["total"]["percent"], listed, &node["uptime_day_percent"]];
+    assert_eq!(figures, [25.0; 4]);
+    assert!(rig.get("/v1/nodes/follower-1/badge.svg").await.text.contains("uptime 25 %, 1 day<"));
+    let explanation = rig.read("/v1/nodes/follower-1/explain").await.to_string();
+    assert!(explanation.contains("25 % (up in 6 of 8 rounds of different lengths on 1 day)"), "{explanation}");
+
+    let network = rig.read("/v1/days").await["days"][89].take();
+    let bucket = rig.read("/v1/rounds/series?step=100&limit=1").await["buckets"][0].take();
+    assert_eq!(network["up_percent"], 85.0);
+    assert_eq!(bucket["weights"]["down"], network["weights"]["down"]);
+}
+
+#[tokio::test]
+async fn filters_and_groups_treat_labels_that_look_equal_as_equal() {
+    let mut rig = Rig::new().await.with_followers(4).await;
+    rig.settle(&[]).await;
+    for (node, city, tier) in
+        [(1, "São Paulo", "1"), (2, "Sa\u{303}o Paulo", "1.0"), (3, "São\u{a0}Paulo", "1.1"), (4, "Sao Paulo", "1.10")]
+    {
+        let labels = json!({ "city": city, "tier": tier });
+        rig.operate("PUT", &format!("/v1/nodes/{}/labels", id(node)), &json!({ "labels": labels })).await.ok();
+        assert_eq!(rig.read(&format!("/v1/nodes/{}", id(node))).await["labels"], labels, "stored as written");
+    }
+
+    for (filter, count) in [("city=S%C3%A3o%20Paulo", 3), ("tier=1", 2), ("tier=1.0", 2), ("tier=1.1", 1)] {
+        let found = rig.read(&format!("/v1/nodes?label={filter}")).await;
+        assert_eq!(found["nodes"].as_array().unwrap().len(), count, "{filter}");
+    }
+
+    let page = PageChange { group_by: Some("city".into()), ..PageChange::default() };
+    rig.decide(Operation::SetPage(Box::new(page))).await;
+    assert_eq!(rig.read("/v1/page/nodes").await["groups"].as_array().unwrap().len(), 2);
+}
+
+#[tokio::test]
 async fn the_page_names_the_latest_failures_and_counts_all_nodes_by_a_label() {
     let mut rig = Rig::new().await.with_followers(25).await;
     rig.settle(&[]).await;

@@ -42,7 +42,7 @@ impl HealthState {
     }
 }
 
-/// Numbers of members by their condition.
+/// Numbers of members, or the weights of rounds, by their condition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Conditions {
     /// They served.

@@ -11,6 +11,8 @@ use kernel::round::facts::ConditionCounts;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
+use super::Conditions;
+
 /// A share in per cent, from 0 to 100.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
 #[schema(value_type = f64)]
@@ -23,6 +25,11 @@ impl Percent {
     /// A part of a whole, rounded down; `None` if the whole is 0.
     pub fn of_share(part: u64, whole: u64) -> Option<Self> {
         (u128::from(part.min(whole)) * u128::from(MILLION)).checked_div(whole.into()).map(|share| Self(share as u32))
+    }
+
+    /// The uptime of rounds with these weights; `None` if none of them counts.
+    pub fn of_uptime(weights: &ConditionCounts) -> Option<Self> {
+        Self::of_share(weights.up, weights.counted())
     }
 
     /// The share from 0 to 1,000,000.
@@ -94,7 +101,7 @@ impl ForecastColumns {
 /// Uptimes and forecast in the list of nodes; null for other roles than followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReliabilityColumns {
-    /// Rounds up as a share of the rounds in which the node was up or to blame, in this hour and the one before. It is
+    /// The time up as a share of the time in which the node was up or to blame, in this hour and the one before. It is
     /// meant for programs and for sorting; the uptime for people is the `total` of `/v1/nodes/{node}/days`.
     pub uptime_hour_percent: Option<Percent>,
     /// The same in this hour and the 24 before.
@@ -127,18 +134,18 @@ impl ReliabilityColumns {
 /// The names of the periods, in the order of the kernel's arrays.
 const PERIODS: [&str; 3] = ["hour", "day", "month"];
 
-/// A node's share of rounds up in one period, for programs. Bans, suspect rounds and excused rounds do not count.
+/// A node's share of the time up in one period, for programs. Bans, suspect rounds and excused rounds do not count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UptimeView {
     /// `hour`, `day` or `month`.
     pub period: Cow<'static, str>,
     /// Length of the period, ms. It begins with a full hour or day, and ends with the last settled round.
     pub length_ms: u64,
-    /// Rounds in which the node answered.
+    /// The time in which the node answered, in rounds of the present length.
     pub rounds_up: u32,
-    /// Rounds in which it could have answered and did not.
+    /// The time in which it could have answered and did not, in such rounds.
     pub rounds_down: u32,
-    /// Share of these rounds in which it answered; null if there are none.
+    /// Share of this time in which it answered; null if there is none.
     pub percent: Option<Percent>,
     /// The median of the nodes in the queue.
     pub median_percent: Option<Percent>,
@@ -154,7 +161,7 @@ pub struct UptimeShare {
     pub rounds_up: u64,
     /// Rounds up, down, doubtful, or outside of the queue.
     pub rounds: u64,
-    /// `rounds_up` in per cent of `rounds`.
+    /// `rounds_up` in per cent of `rounds`, where each round weighs its length.
     pub percent: Percent,
     /// Of `rounds`, the doubtful ones: the supers saw no service, but may be the cause.
     #[serde(default)]
@@ -168,19 +175,25 @@ pub struct UptimeShare {
     #[serde(default)]
     #[schema(required = true)]
     pub unknown: u64,
+    /// The weights of all these rounds, from which `percent` follows. A round weighs its length in ms; below feature
+    /// level 15, it weighs 1.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub weights: Conditions,
 }
 
 impl UptimeShare {
     /// The uptime of these rounds; `None` if none of them counts.
-    pub fn of(sums: &ConditionCounts, days: u64) -> Option<Self> {
+    pub fn of(sums: &ConditionCounts, weights: &ConditionCounts, days: u64) -> Option<Self> {
         Some(Self {
             days,
             rounds_up: sums.up,
             rounds: sums.counted(),
-            percent: Percent::of_share(sums.up, sums.counted())?,
+            percent: Percent::of_uptime(weights)?,
             suspect: sums.doubtful,
             maintenance: sums.maintenance,
             unknown: sums.unobserved,
+            weights: (*weights).into(),
         })
     }
 }
@@ -189,7 +202,9 @@ impl UptimeShare {
 impl fmt::Display for UptimeShare {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let days = pluralize(&self.days, "day", "days");
-        write!(f, "{} (up in {} of {} on {days}", self.percent, self.rounds_up, rounds(self.rounds))?;
+        let is_plain_share = Percent::of_share(self.rounds_up, self.rounds) == Some(self.percent);
+        let lengths = if is_plain_share { "" } else { " of different lengths" };
+        write!(f, "{} (up in {} of {}{lengths} on {days}", self.percent, self.rounds_up, rounds(self.rounds))?;
         if self.suspect > 0 {
             write!(f, ", doubtful in {}", self.suspect)?;
         }
@@ -228,8 +243,8 @@ impl ReliabilityView {
         let uptime = periods.zip(figures).map(|((period, start_ms), (uptime, median))| UptimeView {
             period: period.into(),
             length_ms: state.meta.settled_ms.saturating_sub(start_ms),
-            rounds_up: uptime.up,
-            rounds_down: uptime.down,
+            rounds_up: state.rounds_of_weight(uptime.up),
+            rounds_down: state.rounds_of_weight(uptime.down),
             percent: uptime.millionths().map(Percent),
             median_percent: median.map(Percent),
         });
@@ -340,10 +355,11 @@ mod tests {
     fn an_uptime_names_the_rounds_that_it_doubts_or_leaves_out() {
         let sums = ConditionCounts { up: 2, down: 1, out: 1, doubtful: 4, maintenance: 5, unobserved: 6 };
         assert_eq!(
-            UptimeShare::of(&sums, 2).unwrap().to_string(),
+            UptimeShare::of(&sums, &sums.weighed(10_000), 2).unwrap().to_string(),
             "25 % (up in 2 of 8 rounds on 2 days, doubtful in 4; not counting 5 in maintenance and 6 without a result)"
         );
-        assert_eq!(UptimeShare::of(&ConditionCounts { maintenance: 5, ..ConditionCounts::default() }, 1), None);
+        let sums = ConditionCounts { maintenance: 5, ..ConditionCounts::default() };
+        assert_eq!(UptimeShare::of(&sums, &sums, 1), None);
     }
 
     #[test]

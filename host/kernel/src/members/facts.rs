@@ -40,6 +40,9 @@ pub struct RecordedFacts {
     /// All members without retired, expelled and dropped ones, also those that never served. `None` below feature level 8.
     #[n(2)]
     pub all: Option<ConditionCounts>,
+    /// The length of the round, ms, which is its weight in every uptime. `None` below feature level 15.
+    #[n(3)]
+    pub length_ms: Option<u32>,
 }
 
 impl RoundRecord {
@@ -56,6 +59,11 @@ impl RoundRecord {
     /// Whether a member failed a check that counted in this round.
     pub fn has_failed_check(&self, member: MemberNumber) -> bool {
         self.failed_checks.as_ref().is_some_and(|failed| failed.binary_search(&member).is_ok())
+    }
+
+    /// See [`RecordedFacts::length_ms`].
+    pub fn length_ms(&self) -> Option<u32> {
+        self.facts.as_ref()?.length_ms
     }
 
     /// The members of the network by their condition in this round.
@@ -198,7 +206,18 @@ impl State {
         if recorded.network.total() == 0 {
             recorded.network = inactive;
         }
+        if self.has(Feature::SafeDefaults) {
+            recorded.length_ms = Some(self.round_length_ms(record.now_ms));
+        }
         recorded.others.sort_unstable_by_key(|(number, _)| *number);
         record.facts = Some(recorded);
+    }
+
+    /// The length of the round that is settled at this time. It is the interval, because a pause of the supers says nothing
+    /// about members. Only the last round before shorter ones ends early.
+    fn round_length_ms(&self, now_ms: u64) -> u32 {
+        let passed_ms = now_ms.saturating_sub(self.meta.settled_ms);
+        let length_ms = passed_ms.max(self.shortest_settings().interval_ms).min(self.meta.settings.interval_ms);
+        u32::try_from(length_ms).unwrap_or(u32::MAX)
     }
 }

@@ -4,8 +4,11 @@
 //! counts the rounds of the current hour. The first settlement of the next hour moves it into the member's [`Past`],
 //! which is stored only then. The [`Calendar`] counts the rounds of the cluster.
 //!
+//! All sums are *weights*. A round weighs its length in ms, or 1 before [`Feature::SafeDefaults`].
+//!
 //! Invariant: no decision depends on this data, and policies do not see it.
 
+mod conversion;
 mod forecast;
 mod past;
 mod read;
@@ -14,6 +17,7 @@ mod runs;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub use conversion::assumed_length_ms;
 pub use forecast::{FailureRate, HORIZON_HOURS, MILLION, Prior};
 use minicbor::{Decode, Encode};
 pub use past::{KEPT_HOURS, Past};
@@ -34,7 +38,7 @@ const MONTH_DAYS: u64 = 30;
 /// The past of up to 256 members, in order of number.
 pub type PastBlock = Vec<(MemberNumber, Past)>;
 
-/// The trusted rounds in which a member was up, and those in which it was down.
+/// The weight of the trusted rounds in which a member was up, and of those in which it was down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct Uptime {
     /// Rounds in which it answered.
@@ -44,10 +48,10 @@ pub struct Uptime {
 }
 
 impl Uptime {
-    const fn of(presence: Presence, rounds: u32) -> Self {
+    const fn of(presence: Presence, weight: u32) -> Self {
         match presence {
-            Presence::Up => Self { up: rounds, down: 0 },
-            Presence::Down => Self { up: 0, down: rounds },
+            Presence::Up => Self { up: weight, down: 0 },
+            Presence::Down => Self { up: 0, down: weight },
             Presence::Unknown => Self { up: 0, down: 0 },
         }
     }
@@ -56,7 +60,7 @@ impl Uptime {
         Self { up: self.up.saturating_add(other.up), down: self.down.saturating_add(other.down) }
     }
 
-    /// The share of rounds up, in millionths, rounded down; `None` without any round.
+    /// The share up, in millionths, rounded down; `None` without any round.
     pub fn millionths(self) -> Option<u32> {
         let up = u64::from(self.up);
         let down = u64::from(self.down);
@@ -68,16 +72,16 @@ impl Uptime {
 /// the queue are not stored again in each round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Tally {
-    /// The presence in all trusted rounds of this hour after the first `since` ones.
+    /// The presence in all trusted rounds of this hour after the first ones, which weigh `since`.
     #[n(0)]
     pub presence: Presence,
-    /// Number of trusted rounds of this hour before the presence last changed.
+    /// Weight of the trusted rounds of this hour before the presence last changed.
     #[n(1)]
     pub since: u32,
-    /// Number of those first rounds in which the member was up.
+    /// Weight of those first rounds in which the member was up.
     #[n(2)]
     pub up: u32,
-    /// Number of those first rounds in which it was down.
+    /// Weight of those first rounds in which it was down.
     #[n(3)]
     pub down: u32,
     /// Its last known presence in those first rounds.
@@ -86,15 +90,15 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// The uptime and the last known presence in an hour with `rounds` trusted rounds.
-    fn total(self, rounds: u32) -> (Uptime, Presence) {
-        let latest = Uptime::of(self.presence, rounds.saturating_sub(self.since));
+    /// The uptime and the last known presence in an hour whose trusted rounds have this weight.
+    fn total(self, weight: u32) -> (Uptime, Presence) {
+        let latest = Uptime::of(self.presence, weight.saturating_sub(self.since));
         let last_known = if latest == Uptime::default() { self.last_known } else { self.presence };
         (Uptime { up: self.up, down: self.down }.plus(latest), last_known)
     }
 }
 
-/// The trusted rounds of the cluster by hour and day.
+/// The weight of the cluster's trusted rounds by hour and day.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Calendar {
     /// When counting began, ms since 1970.
@@ -105,7 +109,7 @@ pub struct Calendar {
     pub hour: u64,
     /// Trusted rounds in that hour so far.
     #[n(2)]
-    rounds: u32,
+    weight: u32,
     /// Trusted rounds in each of the 24 hours before it, newest first.
     #[n(3)]
     hours: Vec<u32>,
@@ -118,6 +122,9 @@ pub struct Calendar {
     /// The hour that completed this week, and at whose end the first forecast was made.
     #[n(6)]
     pub first_forecast_hour: Option<u64>,
+    /// The first round that weighed its length. `None` while each round weighs 1.
+    #[n(7)]
+    weighed_since: Option<RoundId>,
 }
 
 impl Calendar {
@@ -126,8 +133,8 @@ impl Calendar {
         (self.hour % DAY_HOURS) as usize
     }
 
-    fn rounds_today(&self) -> u32 {
-        self.hours.iter().take(self.hours_today()).fold(self.rounds, |sum, rounds| sum.saturating_add(*rounds))
+    fn weight_today(&self) -> u32 {
+        self.hours.iter().take(self.hours_today()).fold(self.weight, |sum, weight| sum.saturating_add(*weight))
     }
 
     /// The hours and days without any settlement between the current hour and a later one. Days are `None` if both
@@ -146,17 +153,17 @@ impl Calendar {
     }
 
     fn begin_hour(&mut self, hour: u64, was_observed: bool) {
-        fn push(series: &mut Vec<u32>, rounds: u32, gap: u64, max_len: u64) {
-            series.splice(..0, (0..gap.min(max_len)).map(|_| 0).chain([rounds]));
+        fn push(series: &mut Vec<u32>, weight: u32, gap: u64, max_len: u64) {
+            series.splice(..0, (0..gap.min(max_len)).map(|_| 0).chain([weight]));
             series.truncate(max_len as usize);
         }
 
         let (gap_hours, gap_days) = self.gap_before(hour);
-        let today = self.rounds_today();
+        let today = self.weight_today();
         if let Some(gap_days) = gap_days {
             push(&mut self.days, today, gap_days, MONTH_DAYS);
         }
-        push(&mut self.hours, self.rounds, gap_hours, DAY_HOURS);
+        push(&mut self.hours, self.weight, gap_hours, DAY_HOURS);
 
         if was_observed && self.first_forecast_hour.is_none() {
             self.observed_hours += 1;
@@ -164,7 +171,7 @@ impl Calendar {
                 self.first_forecast_hour = Some(self.hour);
             }
         }
-        (self.hour, self.rounds) = (hour, 0);
+        (self.hour, self.weight) = (hour, 0);
     }
 }
 
@@ -203,6 +210,10 @@ impl State {
         let hour = record.now_ms / HOUR_MS;
         let first = || Calendar { start_ms: self.meta.settled_ms, hour, ..Calendar::default() };
         let mut calendar = self.meta.calendar.take().unwrap_or_else(first);
+        if self.has(Feature::SafeDefaults) && calendar.weighed_since.is_none() {
+            self.weigh_earlier_rounds(&mut calendar, effects);
+            calendar.weighed_since = Some(record.round);
+        }
 
         // A jump of days would push real days out of the month. It counts only when it has lasted for a while.
         let is_new_and_far = |jump: &Jump| {
@@ -218,12 +229,12 @@ impl State {
                 let presence = counted_presence(member, record.round, self.meta.settings.grace_rounds, self.meta.level);
                 let tally = member.hot.tally.unwrap_or_default();
                 if tally.presence != presence {
-                    let (Uptime { up, down }, last_known) = tally.total(calendar.rounds);
-                    member.hot.tally = Some(Tally { presence, since: calendar.rounds, up, down, last_known });
+                    let (Uptime { up, down }, last_known) = tally.total(calendar.weight);
+                    member.hot.tally = Some(Tally { presence, since: calendar.weight, up, down, last_known });
                     effects.store_hot(member.profile.summary().number);
                 }
             }
-            calendar.rounds = calendar.rounds.saturating_add(1);
+            calendar.weight = calendar.weight.saturating_add(record.length_ms().unwrap_or(1));
         }
         self.meta.calendar = Some(calendar);
     }
@@ -233,7 +244,7 @@ impl State {
         let mut totals = Vec::with_capacity(self.members.len());
         for member in self.members.values_mut() {
             let Some(tally) = &mut member.hot.tally else { continue };
-            totals.push((member.profile.summary().number, tally.total(calendar.rounds)));
+            totals.push((member.profile.summary().number, tally.total(calendar.weight)));
             let empty = Tally { presence: tally.presence, ..Tally::default() };
             if core::mem::replace(tally, empty) != empty {
                 effects.store_hot(member.profile.summary().number);

@@ -190,7 +190,7 @@ impl Report {
     }
 }
 
-/// Numbers of members, or of rounds, by their condition.
+/// Numbers of members or of rounds, or the weights of rounds, by their condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct ConditionCounts {
     #[n(0)]
@@ -235,6 +235,15 @@ impl ConditionCounts {
         for condition in Condition::ALL {
             self.add(condition, other.get(condition));
         }
+    }
+
+    /// The weights of rounds that all have this length.
+    pub fn weighed(&self, length_ms: u32) -> Self {
+        let mut weights = Self::default();
+        for condition in Condition::ALL {
+            weights.add(condition, self.get(condition).saturating_mul(length_ms.into()));
+        }
+        weights
     }
 
     pub const fn total(&self) -> u64 {

@@ -26,7 +26,7 @@
 //! - Validators: `validators N` adds and removes one N times, and prints the versions of the set that are known.
 //!   `import-set earlier|current VERSION A..` imports a set of that incarnation, and prints the earlier sets.
 //!   `withdraw-set VERSION` withdraws a set of the current one.
-//! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`.
+//! - Queries: `show A..`, `queue`, `treasury`, `settings K..`, `trusted`, `uptime A` (in the last day).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -237,6 +237,11 @@ impl ScriptRunner {
                 let value = |key: &&str| format!("{key} {}", meta.settings.value(key).unwrap_or_default());
                 let values: Vec<String> = words.plain.iter().map(value).collect();
                 Ok(vec![format!("version {}: {}", meta.settings_version, values.join(", "))])
+            }
+            "uptime" => {
+                let state = &self.world.state;
+                let [_, day, _] = state.uptimes(&state.members[&node(words.plain(0)?)]);
+                Ok(vec![format!("weight {} up, {} down", day.up, day.down)])
             }
             "trusted" => {
                 let state = &self.world.state;

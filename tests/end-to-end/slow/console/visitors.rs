@@ -86,7 +86,7 @@ fn the_first_page_is_plain(tab: &mut Tab, api: &str) {
     // On its first day, a network has bars of rounds. A test that runs at midnight has two days.
     tab.wait_for("document.querySelectorAll('.days .day').length > 1");
     let tones = "import('./console/parts/days.js').then(({ toneOfDay }) => [60e3, 20 * 3600e3].map(longest_pause_ms => \
-        toneOfDay({ up: 9, down: 0, suspect: 0, out: 0, maintenance: 0, unknown: 0, longest_pause_ms }, [90, 50])))";
+        toneOfDay({ weights: { up: 9, down: 0, doubtful: 0, out: 0, maintenance: 0, unobserved: 0 }, longest_pause_ms }, [90, 50])))";
     assert_eq!(tab.0.evaluate(tones).unwrap(), json!(["good", "doubt"]), "a day that the supers missed is not green");
     tab.use_phone();
     tab.see_without_overflow(api, "", ".node-rows a", "bonn");
@@ -211,6 +211,10 @@ fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {
     tab.see(".brand", &format!("Mirrors {MARKUP}"));
     tab.wait_for("document.title.startsWith('Nodes · Mirrors')");
     tab.see("footer [href='https://example.org/']", "example.org");
+    let look_alikes = r"import('./console/lib/labels.js').then(({ hasLabel }) =>
+        [['São Paulo', 'SA\u0303O\u00a0 Pau\u00adlo'], ['1', '1.0'], ['1.1', '1.10'], ['1', '1.000']]
+            .map(([wanted, key]) => hasLabel({ labels: { key } }, `key=${wanted}`)))";
+    assert_eq!(tab.0.evaluate(look_alikes).unwrap(), json!([true, true, false, false]), "as in the kernel");
     let other_scheme = "import('./console/parts/basics.js').then(({ urlLink }) => urlLink('ntp://example.org'))";
     assert_eq!(tab.0.evaluate(other_scheme).unwrap(), "ntp://example.org", "only web URLs become links");
 

@@ -54,8 +54,14 @@ impl State {
     pub fn uptimes(&self, member: &Member) -> [Uptime; 3] {
         let Some(calendar) = &self.meta.calendar else { return Default::default() };
         let Some(tally) = member.hot.tally else { return Default::default() };
-        let (current, _) = tally.total(calendar.rounds);
+        let (current, _) = tally.total(calendar.weight);
         self.past(member).map(|past| past.uptimes(calendar)).unwrap_or_default().map(|past| past.plus(current))
+    }
+
+    /// The number of rounds of the present length that have this weight. It is rounded up, so that no miss disappears.
+    pub fn rounds_of_weight(&self, weight: u32) -> u32 {
+        let is_in_ms = self.meta.calendar.as_ref().is_some_and(|calendar| calendar.weighed_since.is_some());
+        if is_in_ms { u64::from(weight).div_ceil(self.meta.settings.interval_ms.max(1)) as u32 } else { weight }
     }
 
     /// The median uptimes of the members in the queue, in millionths; `None` if no member has one.

@@ -87,7 +87,7 @@ fn the_summary_agrees_with_a_list_of_all_rounds() {
 fn compare(world: &World, rounds: &[(u64, Presence)]) {
     let expected = world.state.uptime_starts_ms().unwrap().map(|start_ms| {
         let rounds = rounds.iter().filter(|(ms, _)| *ms >= start_ms);
-        rounds.fold(Uptime::default(), |sum, (_, presence)| sum.plus(Uptime::of(*presence, 1)))
+        rounds.fold(Uptime::default(), |sum, (_, presence)| sum.plus(Uptime::of(*presence, 10_000)))
     });
     assert_eq!(world.state.uptimes(member(world, "A")), expected);
 
@@ -116,16 +116,60 @@ fn a_ban_is_not_downtime_but_staying_away_after_it_is() {
     while world.state.meta.settled < last_excused {
         world.settle(&down(&[]));
     }
-    assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 1, down: 0 }; 3]);
+    assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 10_000, down: 0 }; 3]);
 
     world.settle(&down(&[]));
     settle_next_hour(&mut world, &down(&[]));
-    assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 1, down: 2 }; 3]);
+    assert_eq!(world.state.uptimes(member(&world, "A")), [Uptime { up: 10_000, down: 20_000 }; 3]);
 
     world.operate("", Operation::RemoveMember(node("A"))).reply.unwrap();
     settle_next_hour(&mut world, &down(&[]));
     let hours: Vec<_> = world.state.pasts[&0].iter().map(|(_, past)| past.hourly_presence().count()).collect();
     assert_eq!(hours, [2, 2], "only the past of A is dropped");
+}
+
+/// Settles rounds that fill this time.
+fn run_for(world: &mut World, ms: u64, round: &SimulatedRound) {
+    let interval_ms = world.state.meta.settings.interval_ms;
+    for _ in 0..ms / interval_ms {
+        world.now_ms = world.state.meta.settled_ms + interval_ms;
+        world.settle(round);
+    }
+}
+
+#[test]
+fn a_round_weighs_its_length() {
+    for (level, expected) in [(FeatureLevel(14), 857_142), (FeatureLevel::NEWEST, 500_000)] {
+        let mut world = cluster_at(level);
+        run_for(&mut world, 120_000, &down(&[]));
+        world.state.meta.settings.interval_ms = 60_000;
+        run_for(&mut world, 120_000, &down(&["A"]));
+        assert_eq!(world.state.uptimes(member(&world, "A")).map(Uptime::millionths), [Some(expected); 3]);
+    }
+}
+
+#[test]
+fn an_upgrade_keeps_the_uptimes_of_all_periods() {
+    let mut world = cluster_at(FeatureLevel(14));
+    for hour in 0..60 {
+        settle_next_hour(&mut world, &down(&["A"]));
+        world.settle(&down(if hour % 7 == 0 { &["A", "B"] } else { &[] }));
+    }
+    let before = ["A", "B", "C"].map(|name| world.state.uptimes(member(&world, name)));
+
+    world.raise_level(FeatureLevel::NEWEST);
+    world.settle(&down(&[]));
+    world.check_consistency();
+    for (name, counts) in ["A", "B", "C"].into_iter().zip(before) {
+        let expected = counts.map(|Uptime { up, down }| Uptime { up: (up + 1) * 10_000, down: down * 10_000 });
+        assert_eq!(world.state.uptimes(member(&world, name)), expected, "{name}");
+    }
+}
+
+#[test]
+fn rounds_before_the_upgrade_do_not_outweigh_their_period() {
+    assert_eq!(assumed_length_ms(100, HOUR_MS, 10_000), 10_000);
+    assert_eq!(assumed_length_ms(3_600, HOUR_MS, 10_000), 1_000);
 }
 
 #[test]

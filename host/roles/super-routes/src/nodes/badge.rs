@@ -1,7 +1,7 @@
 //! A member's state and uptime as an image that its owner can embed.
 
 use api::problem::Problem;
-use api::view::{NodeState, UptimeShare};
+use api::view::{Conditions, NodeState, UptimeShare};
 use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
@@ -83,15 +83,18 @@ const fn color_of(state: NodeState) -> &'static str {
 }
 
 /// A short form of the uptime. It adds the doubtful, maintenance and unknown rounds, if a kind has at least 1 % of
-/// all rounds.
+/// the time.
 fn uptime_text(total: &UptimeShare) -> String {
-    let all = total.rounds + total.maintenance + total.unknown;
+    let Conditions { up, down, doubtful, maintenance, unobserved, out } = total.weights;
+    let all = up + down + doubtful + maintenance + unobserved + out;
     let mut text = format!("uptime {}, {}", total.percent, pluralize(&total.days, "day", "days"));
 
-    for (rounds, what) in
-        [(total.suspect, "doubtful"), (total.maintenance, "in maintenance"), (total.unknown, "unknown")]
-    {
-        if 100 * rounds >= all {
+    for (rounds, weight, what) in [
+        (total.suspect, doubtful, "doubtful"),
+        (total.maintenance, maintenance, "in maintenance"),
+        (total.unknown, unobserved, "unknown"),
+    ] {
+        if 100 * weight >= all {
             text += &format!(", {} {what}", pluralize(&rounds, "round", "rounds"));
         }
     }

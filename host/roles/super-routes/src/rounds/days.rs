@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use api::problem::Problem;
 use api::text::format_utc;
-use api::view::{Percent, UptimeShare};
+use api::view::{Conditions, Percent, UptimeShare};
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::members::Member;
@@ -50,7 +50,9 @@ pub struct DayView {
     pub maintenance: u64,
     /// Rounds in which no super could look.
     pub unknown: u64,
-    /// `up` in per cent of `up`, `down`, `suspect` and `out`; null if there are no such rounds.
+    /// The weights of these rounds. A round weighs its length in ms; below feature level 15, it weighs 1.
+    pub weights: Conditions,
+    /// The weight of `up` in per cent of that of `up`, `down`, `suspect` and `out`; null if there are no such rounds.
     pub up_percent: Option<Percent>,
     /// The longest time in which the cluster settled no round, ms; null without rounds of feature level 7.
     pub longest_pause_ms: Option<u64>,
@@ -62,11 +64,14 @@ impl DailyPresence {
 
         let mut days = Vec::new();
         let mut total = ConditionCounts::default();
+        let mut total_weights = ConditionCounts::default();
         let mut counted_days = 0;
         for day in today.saturating_sub(PRESENCE_DAYS - 1)..=today {
-            let stored = stored.iter().find(|stored| stored.day == day).copied().unwrap_or_default();
+            let stored = stored.iter().find(|stored| stored.day == day).cloned().unwrap_or_default();
             let sums = stored.sums;
+            let weights = stored.weights();
             total.add_all(&sums);
+            total_weights.add_all(&weights);
             counted_days += u64::from(sums.counted() > 0);
 
             days.push(DayView {
@@ -78,12 +83,13 @@ impl DailyPresence {
                 suspect: sums.doubtful,
                 maintenance: sums.maintenance,
                 unknown: sums.unobserved,
-                up_percent: Percent::of_share(sums.up, sums.counted()),
+                weights: weights.into(),
+                up_percent: Percent::of_uptime(&weights),
                 longest_pause_ms: stored.longest_pause_ms(now_ms),
             });
         }
 
-        Self { days, total: UptimeShare::of(&total, counted_days) }
+        Self { days, total: UptimeShare::of(&total, &total_weights, counted_days) }
     }
 
     /// Returns a function for `App::history` that turns the stored days into the view, with the time of this call.

@@ -115,6 +115,11 @@ pub struct RoundBucket {
     pub conditions: Conditions,
     #[serde(skip)]
     condition_sums: ConditionCounts,
+    /// `conditions` with each round weighed by its length in ms, for an uptime. Below feature level 15, a round weighs 1.
+    pub weights: Conditions,
+    /// `None` until a round has a length.
+    #[serde(skip)]
+    weight_sums: Option<ConditionCounts>,
     /// The counts to plot for people. They have all members, and neither an excuse nor a ban lowers `down`.
     pub nodes: NodeCounts,
     /// Points issued.
@@ -140,8 +145,14 @@ impl RoundBucket {
         self.banned += u64::from(record.banned.unwrap_or_default());
         self.left += u64::from(record.left.unwrap_or_default());
 
-        self.condition_sums.add_all(&record.network_conditions());
+        let conditions = record.network_conditions();
+        if let Some(length_ms) = record.length_ms() {
+            let weights = self.weight_sums.get_or_insert_with(|| self.condition_sums.weighed(length_ms));
+            weights.add_all(&conditions.weighed(length_ms));
+        }
+        self.condition_sums.add_all(&conditions);
         self.conditions = self.condition_sums.into();
+        self.weights = self.weight_sums.unwrap_or(self.condition_sums).into();
         self.nodes.add_round(record);
 
         self.issued = self.issued.saturating_add(record.issued.0);

@@ -48,9 +48,9 @@ impl Members {
         let totals = store.member_presence_totals(&self.expected, first_day)?;
 
         let mut uptimes = BTreeMap::new();
-        for (number, sums) in &totals {
+        for (number, weights) in &totals {
             if let Some(key) = self.keys.get(number)
-                && let Some(percent) = Percent::of_share(sums.up, sums.counted())
+                && let Some(percent) = Percent::of_uptime(weights)
             {
                 uptimes.insert(key.to_string(), percent);
             }

@@ -21,33 +21,37 @@ const ROUND_BARS = 60;
 /** The API reads no more rounds for a series. */
 const MAX_ROUNDS = 10_000;
 
-/** `parts` maps words to numbers of rounds. Returns a phrase for each part that is not empty. */
+/** The weight of the rounds that an uptime counts. A round weighs its length. */
+const countedOf = ({ up, down, doubtful, out }) => up + down + doubtful + out;
+
+/** `parts` maps words to weights. Returns a phrase for each part that is not empty. */
 function shares(parts, whole, phrase) {
-  const share = (rounds) => (10_000 * rounds < whole ? "under 0.01 %" : percent((100 * rounds) / whole));
-  return Object.entries(parts).flatMap(([word, rounds]) => (rounds > 0 ? phrase(word, share(rounds)) : []));
+  const share = (weight) => (10_000 * weight < whole ? "under 0.01 %" : percent((100 * weight) / whole));
+  return Object.entries(parts).flatMap(([word, weight]) => (weight > 0 ? phrase(word, share(weight)) : []));
 }
 
-/** What an uptime of `counted` rounds leaves out; empty if that is nothing. */
-function leftOut({ maintenance, unknown }, counted) {
-  const parts = { maintenance, "missing measurements": unknown };
-  const phrases = shares(parts, counted + maintenance + unknown, (word, share) => `${word} (${share} of the time)`);
+/** What an uptime leaves out; empty if that is nothing. */
+function leftOut(weights) {
+  const { maintenance, unobserved } = weights;
+  const parts = { maintenance, "missing measurements": unobserved };
+  const phrases = shares(parts, countedOf(weights) + maintenance + unobserved, (word, share) => `${word} (${share} of the time)`);
   return phrases.length > 0 ? `not counting ${phrases.join(" and ")}` : "";
 }
 
 /** What an uptime doubts or leaves out; empty if that is nothing. */
-export function uptimeNote(total) {
-  const doubt = shares({ doubtful: total.suspect }, total.rounds, (word, share) => `${share} ${word}, counted as not up`);
-  return [...doubt, leftOut(total, total.rounds)].filter(Boolean).join("; ");
+export function uptimeNote({ weights }) {
+  const doubt = shares({ doubtful: weights.doubtful }, countedOf(weights), (word, share) => `${share} ${word}, counted as not up`);
+  return [...doubt, leftOut(weights)].filter(Boolean).join("; ");
 }
 
-function describe(day) {
-  const { date, up, down, suspect, out, maintenance, up_percent: share, longest_pause_ms: pauseMs } = day;
-  const counted = up + down + suspect + out;
-  const others = shares({ down, doubtful: suspect, absent: out }, counted, (word, share) => `${share} ${word}`);
+function describe({ date, weights, up_percent: share, longest_pause_ms: pauseMs }) {
+  const { down, doubtful, out, maintenance } = weights;
+  const counted = countedOf(weights);
+  const others = shares({ down, doubtful, absent: out }, counted, (word, share) => `${share} ${word}`);
   const none = maintenance > 0 ? "maintenance" : "no data";
   const parts = [
     counted > 0 ? [`${percent(share)} up`, ...others].join(", ") : none,
-    counted > 0 && leftOut(day, counted),
+    counted > 0 && leftOut(weights),
     pauseMs >= NAMED_PAUSE_MS && `the monitoring paused for ${duration(pauseMs)}`,
   ];
   return `${date}: ${parts.filter(Boolean).join("; ")}`;
@@ -60,14 +64,15 @@ export const nodeDays = (days) =>
   since(days, ({ up, down, suspect, out, maintenance, unknown }) => up + down + suspect + out + maintenance + unknown > 0);
 
 /** The colour of a day. Only rounds that were surely not up make it yellow or red. */
-export function toneOfDay({ up, down, suspect, out, maintenance, unknown, longest_pause_ms: pauseMs }, [good, fair]) {
+export function toneOfDay({ weights, longest_pause_ms: pauseMs }, [good, fair]) {
+  const { up, down, doubtful, out, maintenance, unobserved } = weights;
   const failed = down + out;
-  const counted = up + failed + suspect;
+  const counted = countedOf(weights);
   if (counted === 0) return maintenance > 0 ? "info" : "plain";
   const isBelow = (limit, part, whole) => 100 * part < limit * whole;
   if (isBelow(fair, counted - failed, counted)) return "bad";
-  if (isBelow(good, up, counted)) return suspect > failed ? "doubt" : "warn";
-  if (pauseMs > LONG_PAUSE_MS || unknown > counted) return "doubt";
+  if (isBelow(good, up, counted)) return doubtful > failed ? "doubt" : "warn";
+  if (pauseMs > LONG_PAUSE_MS || unobserved > counted) return "doubt";
   return isBelow(good, up, counted + maintenance) ? "info" : "good";
 }
 
@@ -116,10 +121,9 @@ const Days = ({ resource, trim, limits }) => html`<${Loaded} from=${resource}>
 <//>`;
 
 /** A bucket of rounds in the form of a day. */
-function asDay({ time_ms: ms, conditions: { up, down, doubtful, maintenance, unobserved, out } }) {
-  const counted = up + down + doubtful + out;
-  const share = counted > 0 ? (100 * up) / counted : null;
-  return { date: time(ms), up, down, suspect: doubtful, out, maintenance, unknown: unobserved, up_percent: share };
+function asDay({ time_ms: ms, weights }) {
+  const counted = countedOf(weights);
+  return { date: time(ms), weights, up_percent: counted > 0 ? (100 * weights.up) / counted : null };
 }
 
 function RecentRounds({ rounds }) {

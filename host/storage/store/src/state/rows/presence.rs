@@ -1,6 +1,8 @@
 //! The [conditions](Condition) of the network and of each member, summed up by day (UTC), from feature level 6 on.
 //! Rounds are deleted too soon for a status page, and the sums of [days](super::day) have only points.
 //!
+//! An uptime is a share of *weights*. A round weighs its length in ms, and earlier rounds get an [assumed](assumed_length_ms) one.
+//!
 //! Invariant: at most [`PRESENCE_DAYS`] days are stored. They do not count towards the limits of history.
 //!
 //! Invariant: all supers have the same sums. So the feature level of each round decides whether and how it counts.
@@ -9,6 +11,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::{Range, RangeInclusive};
 
+use kernel::members::reliability::assumed_length_ms;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{Feature, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite};
@@ -30,7 +33,7 @@ pub const PRESENCE_DAYS: u64 = 90;
 const BLOCK_MEMBERS: u32 = 1_024;
 
 /// The rounds that were settled on one day.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct PresenceDay {
     /// Days since 1970.
     #[n(0)]
@@ -44,6 +47,29 @@ pub struct PresenceDay {
     /// `None` until a round of feature level 7 is added.
     #[n(4)]
     pauses: Option<Pauses>,
+    /// `None` until a round of feature level 15 is added.
+    #[n(5)]
+    weights: Option<Weights>,
+}
+
+/// The rounds of a day by their lengths.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+struct Weights {
+    #[n(0)]
+    sums: ConditionCounts,
+    /// Each length in ms, with its number of rounds in a row; oldest first, and never empty.
+    #[n(1)]
+    lengths: Vec<(u32, u64)>,
+}
+
+impl Weights {
+    fn add(&mut self, conditions: &ConditionCounts, length_ms: u32) {
+        self.sums.add_all(&conditions.weighed(length_ms));
+        match self.lengths.last_mut() {
+            Some((last_ms, rounds)) if *last_ms == length_ms => *rounds += 1,
+            Some(_) | None => self.lengths.push((length_ms, 1)),
+        }
+    }
 }
 
 /// The times in which the cluster settled no round.
@@ -59,6 +85,10 @@ struct Pauses {
 impl PresenceDay {
     /// `has_earlier_days` is false on the first day, whose hours before the first round are no pause.
     fn add(&mut self, record: &RoundRecord, has_earlier_days: bool) {
+        if let Some(length_ms) = record.length_ms() {
+            self.weights_or_assumed(length_ms).add(&record.network_conditions(), length_ms);
+        }
+
         if record.facts.is_some() {
             self.sums.add_all(&record.network_conditions());
             let start_ms = if has_earlier_days && self.rounds == 0 { self.day * DAY_MS } else { record.now_ms };
@@ -73,6 +103,24 @@ impl PresenceDay {
         self.last = record.round;
     }
 
+    /// If the day's rounds have no length yet, they get one that follows from the interval of a later round.
+    fn weights_or_assumed(&mut self, interval_ms: u32) -> &mut Weights {
+        self.weights.get_or_insert_with(|| {
+            let length_ms = assumed_length_ms(self.rounds, DAY_MS, interval_ms.into());
+            Weights { sums: self.sums.weighed(length_ms), lengths: vec![(length_ms, self.rounds)] }
+        })
+    }
+
+    /// The weights of [`Self::sums`]. While no stored round has a length, each weighs 1.
+    pub fn weights(&self) -> ConditionCounts {
+        self.weights.as_ref().map_or(self.sums, |weights| weights.sums)
+    }
+
+    /// The weight of the day's first round.
+    fn first_weight(&self) -> u32 {
+        self.weights.as_ref().and_then(|weights| weights.lengths.first()).map_or(1, |(length_ms, _)| *length_ms)
+    }
+
     /// The longest time of this day, up to `now_ms`, in which the cluster settled no round, ms; `None` if it is unknown.
     pub fn longest_pause_ms(&self, now_ms: u64) -> Option<u64> {
         let end_ms = now_ms.min((self.day + 1) * DAY_MS);
@@ -81,9 +129,26 @@ impl PresenceDay {
 
     /// The number of this day's rounds within a range.
     fn rounds_in(&self, range: &RangeInclusive<RoundId>) -> u64 {
-        let first = self.last.next().0.saturating_sub(self.rounds).max(range.start().0);
-        self.last.min(*range.end()).next().0.saturating_sub(first)
+        overlap(self.last, self.rounds, range)
     }
+
+    /// The weight of this day's rounds within a range.
+    fn weight_in(&self, range: &RangeInclusive<RoundId>) -> u64 {
+        let Some(weights) = &self.weights else { return self.rounds_in(range) };
+        let mut last = self.last;
+        let mut weight = 0;
+        for (length_ms, rounds) in weights.lengths.iter().rev() {
+            weight += overlap(last, *rounds, range) * u64::from(*length_ms);
+            last = RoundId(last.0.saturating_sub(*rounds));
+        }
+        weight
+    }
+}
+
+/// How many of the `rounds` that end with `last` are within a range.
+fn overlap(last: RoundId, rounds: u64, range: &RangeInclusive<RoundId>) -> u64 {
+    let first = last.next().0.saturating_sub(rounds).max(range.start().0);
+    last.min(*range.end()).next().0.saturating_sub(first)
 }
 
 /// The network in a round of feature level 6, as the supers of an older release count it during an upgrade.
@@ -153,16 +218,22 @@ struct Block {
     /// Unobserved rounds at whose end the member entered the queue.
     #[n(5)]
     entering: Option<Vec<u32>>,
+    /// The same columns with weights. `None` while each round of the block weighs as much as the first of its day.
+    #[n(6)]
+    weights: Option<Box<Block>>,
 }
 
 impl Block {
-    fn present_columns(&mut self) -> impl Iterator<Item = &mut Vec<u32>> {
-        let optional = [&mut self.doubtful, &mut self.maintenance, &mut self.entering];
-        [&mut self.up, &mut self.down, &mut self.unobserved].into_iter().chain(optional.into_iter().flatten())
+    /// The columns of the rounds, and then those of their weights.
+    fn present_columns(&mut self) -> Vec<&mut Vec<u32>> {
+        let mut columns = vec![&mut self.up, &mut self.down, &mut self.unobserved];
+        columns.extend([&mut self.doubtful, &mut self.maintenance, &mut self.entering].into_iter().flatten());
+        columns.extend(self.weights.iter_mut().flat_map(|weights| weights.present_columns()));
+        columns
     }
 
     fn columns(&mut self) -> Vec<&mut dyn Column> {
-        self.present_columns().map(|column| column as &mut dyn Column).collect()
+        self.present_columns().into_iter().map(|column| column as &mut dyn Column).collect()
     }
 
     fn read(table: &impl ReadableTable<u64, &'static [u8]>, key: u64) -> Result<Self, StoreError> {
@@ -170,49 +241,94 @@ impl Block {
         columnar::unpack(TABLE, key, row.value(), Self::columns)
     }
 
-    fn add(&mut self, member: MemberNumber, condition: Condition, is_queued: bool) {
-        let at = (member.0 % BLOCK_MEMBERS) as usize;
+    /// Adds a round of this weight, on a day whose first round has `first_weight`.
+    fn add_round(&mut self, member: &MemberCondition, weight: u32, first_weight: u32) {
+        if weight != first_weight && self.weights.is_none() {
+            let mut weights = self.clone();
+            for cell in weights.present_columns().into_iter().flatten() {
+                *cell = cell.saturating_mul(first_weight);
+            }
+            self.weights = Some(Box::new(weights));
+        }
+
+        self.add(member, 1);
+        if let Some(weights) = &mut self.weights {
+            weights.add(member, weight);
+        }
+    }
+
+    fn add(&mut self, member: &MemberCondition, amount: u32) {
+        let at = (member.number.0 % BLOCK_MEMBERS) as usize;
         if self.up.len() <= at {
-            self.present_columns().for_each(|column| column.resize(at + 1, 0));
+            self.present_columns().into_iter().for_each(|column| column.resize(at + 1, 0));
         }
 
         let len = self.up.len();
         let zeros = || vec![0; len];
-        let column = match condition {
+        let column = match member.condition {
             Condition::Up => &mut self.up,
             Condition::Down => &mut self.down,
             Condition::Doubtful => self.doubtful.get_or_insert_with(zeros),
             Condition::Maintenance => self.maintenance.get_or_insert_with(zeros),
-            Condition::Unobserved if is_queued => &mut self.unobserved,
+            Condition::Unobserved if member.is_queued => &mut self.unobserved,
             Condition::Unobserved => self.entering.get_or_insert_with(zeros),
             Condition::Out => return,
         };
-        if let Some(rounds) = column.get_mut(at) {
-            *rounds = rounds.saturating_add(1);
+        if let Some(cell) = column.get_mut(at) {
+            *cell = cell.saturating_add(amount);
         }
     }
 
-    /// The sums of a member that was expected in the queue in a range of rounds.
-    fn sums(&self, member: MemberNumber, day: &PresenceDay, expected: &RangeInclusive<RoundId>) -> ConditionCounts {
+    /// The rounds of a member that was expected in the queue in a range of rounds.
+    fn rounds_of(
+        &self,
+        member: MemberNumber,
+        day: &PresenceDay,
+        expected: &RangeInclusive<RoundId>,
+    ) -> ConditionCounts {
+        self.sums(member, 1, expected, |range| day.rounds_in(range))
+    }
+
+    /// The weights of [`Self::rounds_of`].
+    fn weights_of(
+        &self,
+        member: MemberNumber,
+        day: &PresenceDay,
+        expected: &RangeInclusive<RoundId>,
+    ) -> ConditionCounts {
+        let (block, factor) = self.weights.as_deref().map_or((self, day.first_weight()), |weights| (weights, 1));
+        block.sums(member, factor, expected, |range| day.weight_in(range))
+    }
+
+    /// A member's cells times `factor`. `size_of` measures a range of the day's rounds in the same unit.
+    fn sums(
+        &self,
+        member: MemberNumber,
+        factor: u32,
+        expected: &RangeInclusive<RoundId>,
+        size_of: impl Fn(&RangeInclusive<RoundId>) -> u64,
+    ) -> ConditionCounts {
         // The round of the first entry precedes the expected rounds, and would otherwise hide a round that it was out.
         let first_entry = RoundId(expected.start().0.saturating_sub(1));
-        let entries = rounds_of(member, self.entering.as_deref().unwrap_or_default());
-        let returns = entries.saturating_sub(day.rounds_in(&(first_entry..=first_entry)));
+        let entries = cell_of(member, self.entering.as_deref().unwrap_or_default()) * u64::from(factor);
+        let returns = entries.saturating_sub(size_of(&(first_entry..=first_entry)));
 
-        let stored = ConditionCounts {
-            up: rounds_of(member, &self.up),
-            down: rounds_of(member, &self.down),
-            unobserved: rounds_of(member, &self.unobserved) + returns,
+        let cells = ConditionCounts {
+            up: cell_of(member, &self.up),
+            down: cell_of(member, &self.down),
+            unobserved: cell_of(member, &self.unobserved),
             out: 0,
-            doubtful: rounds_of(member, self.doubtful.as_deref().unwrap_or_default()),
-            maintenance: rounds_of(member, self.maintenance.as_deref().unwrap_or_default()),
+            doubtful: cell_of(member, self.doubtful.as_deref().unwrap_or_default()),
+            maintenance: cell_of(member, self.maintenance.as_deref().unwrap_or_default()),
         };
-        ConditionCounts { out: day.rounds_in(expected).saturating_sub(stored.total()), ..stored }
+        let mut sums = cells.weighed(factor);
+        sums.add(Condition::Unobserved, returns);
+        ConditionCounts { out: size_of(expected).saturating_sub(sums.total()), ..sums }
     }
 }
 
 /// A member's entry in a column of its block; 0 if the column is too short.
-fn rounds_of(member: MemberNumber, column: &[u32]) -> u64 {
+fn cell_of(member: MemberNumber, column: &[u32]) -> u64 {
     let at = (member.0 % BLOCK_MEMBERS) as usize;
     u64::from(column.get(at).copied().unwrap_or(0))
 }
@@ -270,6 +386,8 @@ fn add_to_day(
     let has_earlier_days = days.first()?.is_some_and(|(first, _)| first.value() < day);
     for record in records {
         network.add(record, has_earlier_days);
+        let weight = record.length_ms().unwrap_or(1);
+        let first_weight = network.first_weight();
         for rows in conditions(record).chunk_by(|a, b| a.number.0 / BLOCK_MEMBERS == b.number.0 / BLOCK_MEMBERS) {
             let Some(key) = rows.first().map(|row| block_key(day, row.number)) else { continue };
             let block = match blocks.entry(key) {
@@ -277,7 +395,7 @@ fn add_to_day(
                 Entry::Vacant(entry) => entry.insert(Block::read(&members, key)?),
             };
             for row in rows {
-                block.add(row.number, row.condition, row.is_queued);
+                block.add_round(row, weight, first_weight);
             }
         }
     }
@@ -325,12 +443,17 @@ impl Store {
         let mut days = read_days(&reader)?;
         let blocks = reader.open_table(MEMBER_PRESENCE)?;
         for day in &mut days {
-            day.sums = Block::read(&blocks, block_key(day.day, member))?.sums(member, day, expected);
+            let block = Block::read(&blocks, block_key(day.day, member))?;
+            let member_weights = block.weights_of(member, day, expected);
+            day.sums = block.rounds_of(member, day, expected);
+            if let Some(weights) = &mut day.weights {
+                weights.sums = member_weights;
+            }
         }
         Ok(days)
     }
 
-    /// The sums of [`Store::member_presence_days`] from `first_day` on, for each of these members. It reads each block once.
+    /// The weights of [`Store::member_presence_days`] from `first_day` on, for each of these members. It reads each block once.
     pub fn member_presence_totals(
         &self,
         members: &BTreeMap<MemberNumber, RangeInclusive<RoundId>>,
@@ -349,7 +472,7 @@ impl Store {
                     block = Block::read(&blocks, key)?;
                     read_key = Some(key);
                 }
-                total.add_all(&block.sums(*member, day, expected));
+                total.add_all(&block.weights_of(*member, day, expected));
             }
         }
         Ok(totals.into_iter().collect())
@@ -357,13 +480,21 @@ impl Store {
 }
 
 fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {
-    let mut days = Vec::new();
+    let mut days: Vec<PresenceDay> = Vec::new();
     each_u64_row(reader, PRESENCE, |key, row| decode(TABLE, key, row).map(|day| days.push(day)))?;
+
+    // The days before the upgrade follow the interval at the upgrade, so that a later change leaves them alone.
+    if let Some(interval_ms) = days.iter().find(|day| day.weights.is_some()).map(PresenceDay::first_weight) {
+        for day in &mut days {
+            day.weights_or_assumed(interval_ms);
+        }
+    }
     Ok(days)
 }
 
 #[cfg(test)]
 mod tests {
+    use kernel::members::facts::RecordedFacts;
     use kernel::round::GuardResult;
     use kernel::{FeatureLevel, Meta};
 
@@ -382,12 +513,19 @@ mod tests {
     fn the_encoding_is_fixed() {
         let sums = ConditionCounts { up: 4, down: 5, unobserved: 6, out: 7, doubtful: 8, maintenance: 9 };
         let pauses = Some(Pauses { last_round_ms: 10, longest_ms: 11 });
-        let day = PresenceDay { day: 1, rounds: 2, last: RoundId(3), sums, pauses };
+        let day = PresenceDay { day: 1, rounds: 2, last: RoundId(3), sums, pauses, weights: None };
         assert_eq!(hex(&encode(TABLE, &day).unwrap()).to_string(), "8501020386040506070809820a0b");
+        let day = PresenceDay { weights: Some(Weights { sums, lengths: vec![(12, 13)] }), ..day };
+        assert_eq!(
+            hex(&encode(TABLE, &day).unwrap()).to_string(),
+            "8601020386040506070809820a0b828604050607080981820c0d"
+        );
         let block = Block { up: vec![1], down: vec![2], unobserved: vec![3], ..Block::default() };
         assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "83810181028103");
         let block = Block { doubtful: Some(vec![4]), maintenance: Some(vec![5]), entering: Some(vec![6]), ..block };
         assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "86810181028103810481058106");
+        let block = Block { weights: Some(Box::default()), ..block };
+        assert_eq!(hex(&encode(TABLE, &block).unwrap()).to_string(), "8781018102810381048105810683808080");
     }
 
     #[test]
@@ -402,8 +540,8 @@ mod tests {
         };
 
         let mut block = through_row(Block { up: vec![1], down: vec![2], unobserved: vec![3], ..Block::default() });
-        block.add(MemberNumber(0), Condition::Maintenance, false);
-        block.add(MemberNumber(1), Condition::Doubtful, true);
+        block.add(&MemberCondition { number: MemberNumber(0), condition: Condition::Maintenance, is_queued: false }, 1);
+        block.add(&MemberCondition { number: MemberNumber(1), condition: Condition::Doubtful, is_queued: true }, 1);
         let block = through_row(block);
         assert_eq!((block.up, block.doubtful, block.maintenance), (vec![1, 0], Some(vec![0, 1]), Some(vec![1, 0])));
     }
@@ -432,6 +570,52 @@ mod tests {
             }
             assert_eq!(counted, [3, 4], "{size} commands in a commit");
         }
+    }
+
+    #[test]
+    fn rounds_weigh_their_length_and_earlier_ones_that_at_the_upgrade() {
+        const HOUR_MS: u32 = 3_600_000;
+        let store = Store::open(&Disk::memory(), 0).unwrap();
+        let members = [0, 5_000].map(MemberNumber);
+
+        // The day, the number of rounds, their length, and the number of members that are up. The others are out.
+        let stretches = [
+            (1, 48, None, 2),
+            (2, 2, None, 2),
+            (3, 1, None, 2),
+            (3, 2, Some(HOUR_MS), 2),
+            (3, 4, Some(1_000), 1),
+            (3, 1, Some(2_000), 0),
+        ];
+        let mut last = RoundId(0);
+        for (day, rounds, length_ms, up) in stretches {
+            for _ in 0..rounds {
+                last = last.next();
+                let network = ConditionCounts { up: up as u64, out: 2 - up as u64, ..ConditionCounts::default() };
+                let record = RoundRecord {
+                    round: last,
+                    now_ms: day * DAY_MS,
+                    members: members[..up].into(),
+                    facts: Some(RecordedFacts { network, length_ms, ..RecordedFacts::default() }),
+                    ..round::tests::any(&mut Draw::new(1))
+                };
+                let transaction = begin(&store.database).unwrap();
+                let writes = [RowWrite::Round(Box::new(record)), meta(FeatureLevel::NEWEST)];
+                add_rounds(&transaction, &mut Packer::new(), &writes).unwrap();
+                transaction.commit().unwrap();
+            }
+        }
+
+        let seconds = |weights: ConditionCounts| (weights.up / 1_000, weights.out / 1_000);
+        let by_day = |days: Vec<PresenceDay>| days.iter().map(|day| seconds(day.weights())).collect::<Vec<_>>();
+        let expected = RoundId(1)..=last;
+        let of_member = |member| by_day(store.member_presence_days(member, &expected).unwrap());
+        assert_eq!(of_member(members[0]), [(86_400, 0), (7_200, 0), (10_804, 2)], "no day outweighs a day");
+        assert_eq!(of_member(members[1]), [(86_400, 0), (7_200, 0), (10_800, 6)]);
+        assert_eq!(by_day(store.presence_days().unwrap()), [(172_800, 0), (14_400, 0), (21_604, 8)]);
+
+        let totals = store.member_presence_totals(&members.map(|member| (member, expected.clone())).into(), 2).unwrap();
+        assert_eq!(members.map(|member| seconds(totals[&member])), [(18_004, 2), (18_000, 6)]);
     }
 
     #[test]
