@@ -6,6 +6,7 @@
 /// Each command or option, with what an HTTP client sends instead. A word in braces stands for any word, and the first
 /// matching row applies.
 pub const ROUTES: &[(&str, &str)] = &[
+    ("--after none", "field after"),
     ("--after {name}", "field after"),
     ("--decimals {number}", "field decimals"),
     ("--force", "?force=true"),
