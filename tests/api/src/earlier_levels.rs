@@ -58,13 +58,34 @@ async fn below_level_3_a_forecast_says_nothing() {
     assert_eq!(rig.read(&format!("/v1/nodes/{}/forecast", id(1))).await["sentences"], json!([]));
 }
 
-#[tokio::test]
-async fn a_policy_keeps_the_behaviour_of_wasi_that_it_was_staged_with() {
-    // This ban policy reads the monotonic clock if there is exactly one member.
+/// A ban policy that reads the monotonic clock if there is exactly one member.
+fn wasi_component() -> Vec<u8> {
     let recorded = include_str!("../../../host/wasm/sandbox/tests/fixtures/0.10.0/wasi-fault.json");
     let recorded: Value = serde_json::from_str(recorded).unwrap();
-    let component = STANDARD.decode(recorded["calls"][0]["component"].as_str().unwrap()).unwrap();
+    STANDARD.decode(recorded["calls"][0]["component"].as_str().unwrap()).unwrap()
+}
 
+#[tokio::test]
+async fn only_a_policy_that_is_first_staged_from_level_15_on_draws_from_the_seed() {
+    let component = wasi_component();
+    let rig = Rig::at_level(Feature::LastBans.level()).await;
+    let has_seed = async |config: &str| {
+        let parts = [("component", component.as_slice()), ("config", config.as_bytes())];
+        let staged = upload(&rig, "/v1/policies/ban", &parts).await;
+        assert!(staged.status.is_success(), "{}", staged.text);
+        let policy = Digest::of_policy(Digest::of(&component), Digest::of(config.as_bytes()));
+        rig.group.read(|state| state.policies[&policy].description.answers_seed)
+    };
+
+    assert!(!has_seed("{}").await);
+    rig.raise_level(Feature::SafeDefaults.level()).await;
+    assert!(!has_seed("{}").await);
+    assert!(has_seed(r#"{"new":true}"#).await);
+}
+
+#[tokio::test]
+async fn a_policy_keeps_the_behaviour_of_wasi_that_it_was_staged_with() {
+    let component = wasi_component();
     let mut rig = Rig::at_level(Feature::WasiImports.level()).await.with_followers(1).await;
     rig.settle(&[]).await;
     rig.settle(&[]).await;

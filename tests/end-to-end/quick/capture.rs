@@ -1,15 +1,17 @@
 //! `pingward policy capture` writes rounds of a running super as test cases. `pingward policy test` repeats them, and a
 //! case with a fault can be reduced to the member that causes it.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use cluster::kit::ban_policy::{policy_config, set_policy};
 use cluster::kit::strikes::kill_until_missed;
 use cluster::kit::{
-    Site, get, repository_file, run, run_err, run_ok, slot_of_round, until, wait_for_move, wait_for_round,
+    Site, get, last_round, repository_file, run, run_err, run_ok, slot_of_round, until, wait_for_move, wait_for_round,
     wait_until_paid,
 };
 use rustix::process::Signal;
+use serde_json::Value;
 
 fn read(folder: &Path, name: &str) -> String {
     let path: PathBuf = folder.join(name);
@@ -71,6 +73,41 @@ fn captured_round_gives_the_same_decisions() {
     site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number, "--nodes", "victim", "--out", "one.toml"]);
     assert!(read(&site.folder, "one.toml").contains("This case has 1 of 2 members"));
     run_ok(&site.folder, &["policy", "test", &ban, "--cases", "one.toml"]);
+}
+
+#[test]
+fn random_bytes_differ_between_rounds_and_every_tool_repeats_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let lottery = folder.path().join("lottery.wasm").display().to_string();
+    std::fs::write(&lottery, guests::lottery_guest().build()).unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 1_000, &policy_config(&lottery, "{}"));
+    let _super = site.start();
+    let _follower = Site::of_follower(folder.path(), "only", &site).start();
+    wait_until_paid(&site.api, "only");
+    let first = last_round(&site.api);
+    wait_for_round(&site.api, first + 8);
+    let first = first.to_string();
+    let json = |command: &[&str]| -> Value {
+        serde_json::from_str(&site.run_ok(&[command, &["-o", "json"]].concat())).unwrap()
+    };
+
+    site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &first, "--rounds", "8", "--out", "draws.toml"]);
+    let cases = read(&site.folder, "draws.toml");
+    let draws: BTreeSet<&str> = cases.lines().filter(|line| line.starts_with("expect.strikes")).collect();
+    assert!(draws.len() > 1, "{cases}");
+    run_ok(&site.folder, &["policy", "test", &lottery, "--cases", "draws.toml"]);
+
+    assert_eq!(json(&["audit"])["result"], "confirmed");
+    site.run_ok(&["explain", "only", "--round", &first, "--reproduce", "decision.json"]);
+    run_ok(&site.folder, &["explain", "--replay", "decision.json"]);
+
+    // Another config makes another policy, which draws the same numbers.
+    let config = r#"{"copy":true}"#;
+    let dry_run = json(&["policy", "stage", "ban", "--policy-config", config, "--dry-run"]);
+    assert_eq!(dry_run["differences"]["rounds_otherwise"], 0, "{dry_run}");
+    let backtest = json(&["policy", "backtest", &format!("{lottery}={config}"), "--since", &first]);
+    let [active, copy] = [&backtest["baseline"], &backtest["candidates"][0]].map(|run| &run["with_guard"]["warnings"]);
+    assert!(active.is_u64() && active == copy, "{backtest}");
 }
 
 #[test]

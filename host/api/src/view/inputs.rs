@@ -38,12 +38,15 @@ pub struct InputsView {
     pub reasons: Vec<String>,
     /// The engine that ran the policy.
     pub engine: String,
-    /// Whether the policy got constant answers from WASI. If this is absent, every call of WASI was a fault.
+    /// Whether the policy got answers from WASI. If this is absent, every call of WASI was a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_wasi: bool,
     /// Whether its wall clock showed `now_ms`. If this is absent, reading that clock was a fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_clock: bool,
+    /// Whether its random bytes followed from `seed`. If this is absent, every round had the same ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub answers_seed: bool,
     /// SHA-256 of the policy's complete input, for all members.
     pub input: String,
     /// Time of the settlement, ms since 1970.
@@ -73,7 +76,12 @@ pub struct InputsView {
 impl InputsView {
     /// The answers that the policy got from WASI.
     pub const fn wasi_answers(&self) -> WasiAnswers {
-        WasiAnswers::of(self.answers_wasi, self.answers_clock)
+        WasiAnswers::of(self.answers_wasi, self.answers_clock, self.answers_seed)
+    }
+
+    /// Whether WASI gave the policy random bytes that did not depend on the round.
+    pub const fn has_fixed_random(&self) -> bool {
+        self.answers_wasi && !self.answers_seed
     }
 }
 

@@ -100,17 +100,20 @@ pub struct Description {
     /// Whether it is a signing policy that gets the [facts about authors](crate::records::author_facts).
     #[cbor(n(7), default, skip_if = "core::ops::Not::not")]
     pub reads_authors: bool,
-    /// Whether it imports WASI, and the host gives it constant answers. Otherwise every call of WASI is a fault.
+    /// Whether it imports WASI, and the host gives it answers. Otherwise every call of WASI is a fault.
     /// [Staging](crate::State::wasi_answers) fixes this.
     #[cbor(n(8), default, skip_if = "core::ops::Not::not")]
     pub answers_wasi: bool,
-    /// Whether it also imports the wall clock, and that shows the time of the call. Otherwise reading it is a fault.
+    /// Whether the wall clock also shows it the time of the call. Otherwise reading that clock is a fault.
     #[cbor(n(9), default, skip_if = "core::ops::Not::not")]
     pub answers_clock: bool,
+    /// Whether its random bytes also follow from the round's seed. Otherwise every call gets the same ones.
+    #[cbor(n(10), default, skip_if = "core::ops::Not::not")]
+    pub answers_seed: bool,
 }
 
-/// Which of a policy's calls of WASI return. A policy keeps those that it was staged with, so that nodes of all releases
-/// decide alike, and audits meet the same faults.
+/// What a policy's calls of WASI return. A policy keeps the answers that it was staged with, so that nodes of all
+/// releases decide alike, and audits meet the same faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WasiAnswers {
     None,
@@ -118,18 +121,21 @@ pub enum WasiAnswers {
     Runtime,
     /// Also the wall clock.
     Clock,
+    /// Also random bytes that follow from the round's seed. Only reward and ban policies have a round.
+    Seed,
 }
 
 impl WasiAnswers {
     /// What a policy gets if it is staged with this release.
-    pub const NEWEST: Self = Self::Clock;
+    pub const NEWEST: Self = Self::Seed;
 
-    /// From the two fields in which it is stored and sent.
-    pub const fn of(answers_wasi: bool, answers_clock: bool) -> Self {
-        match (answers_wasi, answers_clock) {
-            (false, _) => Self::None,
-            (true, false) => Self::Runtime,
-            (true, true) => Self::Clock,
+    /// From the fields in which it is stored and sent.
+    pub const fn of(answers_wasi: bool, answers_clock: bool, answers_seed: bool) -> Self {
+        match (answers_wasi, answers_clock, answers_seed) {
+            (false, _, _) => Self::None,
+            (true, false, _) => Self::Runtime,
+            (true, true, false) => Self::Clock,
+            (true, true, true) => Self::Seed,
         }
     }
 
@@ -141,23 +147,33 @@ impl WasiAnswers {
         self >= Self::Clock
     }
 
+    pub fn has_seed(self) -> bool {
+        self >= Self::Seed
+    }
+
     pub const fn feature(self) -> Feature {
         match self {
             Self::None => Feature::Original,
             Self::Runtime => Feature::WasiAnswers,
             Self::Clock => Feature::WallClock,
+            Self::Seed => Feature::SafeDefaults,
         }
     }
 }
 
 impl Description {
     pub const fn wasi_answers(&self) -> WasiAnswers {
-        WasiAnswers::of(self.answers_wasi, self.answers_clock)
+        WasiAnswers::of(self.answers_wasi, self.answers_clock, self.answers_seed)
     }
 
     #[must_use]
     pub fn with_wasi_answers(self, answers: WasiAnswers) -> Self {
-        Self { answers_wasi: answers.has_runtime(), answers_clock: answers.has_clock(), ..self }
+        Self {
+            answers_wasi: answers.has_runtime(),
+            answers_clock: answers.has_clock(),
+            answers_seed: answers.has_seed(),
+            ..self
+        }
     }
 
     /// The newest feature that nodes need to provide the policy's inputs.
@@ -174,6 +190,7 @@ impl Description {
             reads_authors,
             answers_wasi: _,
             answers_clock: _,
+            answers_seed: _,
         } = self;
         let authors = if *reads_authors { Feature::AuthorFacts } else { Feature::Original };
         self.column_features().fold(authors.max(self.wasi_answers().feature()), Ord::max)

@@ -83,6 +83,7 @@ impl State {
     pub fn wasi_answers(&self, policy: &Digest) -> WasiAnswers {
         match self.policies.get(policy) {
             Some(row) => row.description.wasi_answers(),
+            None if self.has(Feature::SafeDefaults) => WasiAnswers::Seed,
             None if self.has(Feature::WallClock) => WasiAnswers::Clock,
             None if self.has(Feature::WasiAnswers) => WasiAnswers::Runtime,
             None => WasiAnswers::None,

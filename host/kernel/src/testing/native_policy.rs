@@ -64,6 +64,7 @@ impl NativePolicy {
             reads_authors: name == "quota",
             answers_wasi: false,
             answers_clock: false,
+            answers_seed: false,
         };
         Self { name: name.into(), numbers, description }
     }

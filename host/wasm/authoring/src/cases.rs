@@ -350,7 +350,7 @@ impl Case {
             findings,
         };
         let limits = settings.policy_limits();
-        let environment = Environment { wasi_answers: self.wasi_answers, limits };
+        let environment = Environment { wasi_answers: self.wasi_answers(), limits };
 
         if self.has_replies() {
             let check = prepare(engine, slot, component, &config, Purpose::Live, environment).map_err(refused)?;
@@ -372,6 +372,11 @@ impl Case {
 
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
         self.run_rounds(slot, component, &config, settings, &admitted)
+    }
+
+    fn wasi_answers(&self) -> WasiAnswers {
+        let has_fixed_random = self.keys.round.as_ref().is_some_and(|round| round.fixed_random);
+        if has_fixed_random { self.wasi_answers.min(WasiAnswers::Clock) } else { self.wasi_answers }
     }
 
     /// Whether the case expects a fault of this kind.

@@ -98,7 +98,8 @@ impl FailedCall {
         ];
         let inputs = &self.inputs;
         let names = self.names.as_slice();
-        CaseWriter { remarks: &remarks, name: &fault, inputs, names, expected: Expected::Fault(self.fault.kind) }.text()
+        let expected = Expected::Fault(self.fault.kind);
+        CaseWriter { remarks: &remarks, name: &fault, inputs, has_fixed_random: false, names, expected }.text()
     }
 }
 

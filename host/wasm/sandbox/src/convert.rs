@@ -106,6 +106,7 @@ pub(crate) fn description(description: types::Description) -> Description {
         reads_authors: false,
         answers_wasi: false,
         answers_clock: false,
+        answers_seed: false,
     }
 }
 

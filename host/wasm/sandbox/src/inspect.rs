@@ -122,5 +122,6 @@ fn truncate_texts(description: Description) -> Description {
         reads_authors: description.reads_authors,
         answers_wasi: description.answers_wasi,
         answers_clock: description.answers_clock,
+        answers_seed: description.answers_seed,
     }
 }

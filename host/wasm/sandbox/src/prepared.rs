@@ -9,8 +9,8 @@ use kernel::base::plain;
 use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
 use kernel::checks::result::Verdict;
 use kernel::policies::interface::{
-    Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward, Slot,
-    WasiAnswers,
+    Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward,
+    RoundInput, Slot, WasiAnswers,
 };
 use kernel::records::review::Review;
 use wasmtime::component::{Component, Linker};
@@ -21,7 +21,7 @@ use crate::convert::{self, worlds};
 use crate::engine::Engine;
 use crate::purpose::{Environment, Purpose};
 use crate::sandbox::Guest;
-use crate::wasi::{self, Calls};
+use crate::wasi::{self, Calls, WasiState};
 
 /// The interface that a policy may import.
 pub(crate) const LOG: &str = "pingward:policy/log@1.0.0";
@@ -90,7 +90,12 @@ impl Program {
         let imports = imports(engine, component);
         let imports_wasi = imports.iter().any(|name| is_wasi(name));
         let imports_clock = imports.iter().any(|name| name.starts_with(wasi::WALL_CLOCK));
-        let useful = [imports_wasi.then_some(WasiAnswers::Runtime), imports_clock.then_some(WasiAnswers::Clock)];
+        let has_seed = imports_wasi && Slot::OF_ROUNDS.contains(&slot);
+        let useful = [
+            imports_wasi.then_some(WasiAnswers::Runtime),
+            imports_clock.then_some(WasiAnswers::Clock),
+            has_seed.then_some(WasiAnswers::Seed),
+        ];
 
         for answers in useful.into_iter().flatten() {
             // Release 0.10.0 admitted imports of any type, so a wrong one must not keep a policy from loading.
@@ -164,10 +169,18 @@ impl Program {
         run
     }
 
+    /// This must precede the instance, because a runtime such as Go's draws its seed when it starts.
+    fn enter_round(&self, wasi: &mut WasiState, round: &RoundInput) {
+        wasi.time_ms = round.now_ms;
+        if self.linked().0.has_seed() {
+            wasi.seed_random(self.world().slot(), &round.seed);
+        }
+    }
+
     fn reward(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Reward> {
         let World::Reward(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
-            store.data_mut().wasi.time_ms = call.round.now_ms;
+            self.enter_round(&mut store.data_mut().wasi, call.round);
             let extra = convert::extra(call.members);
             let round = convert::round(call.round);
             let members = convert::members(call.members, &extra);
@@ -180,7 +193,7 @@ impl Program {
     fn judge(&self, call: &Call<'_>, limits: &PolicyLimits) -> Evaluation<Judgement> {
         let World::Ban(world) = self.world() else { return self.wrong_slot() };
         self.engine.run(limits, |store| {
-            store.data_mut().wasi.time_ms = call.round.now_ms;
+            self.enter_round(&mut store.data_mut().wasi, call.round);
             let extra = convert::extra(call.members);
             let round = convert::round(call.round);
             let members = convert::members(call.members, &extra);

@@ -1,5 +1,6 @@
-//! Links a component's imports of WASI. What a language's runtime needs gets a constant answer (`answers`), and every
-//! other function ends the call. A policy thus runs with any standard library, and learns nothing about the machine.
+//! Links a component's imports of WASI. What a language's runtime needs gets a repeatable answer (`answers`), and
+//! every other function ends the call. A policy thus runs with any standard library, and learns nothing about the
+//! machine.
 
 use kernel::base::plain;
 use kernel::policies::interface::WasiAnswers;

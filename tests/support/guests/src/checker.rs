@@ -5,7 +5,7 @@ use policy::{Admitted, Findings, admit};
 use wit_component::StringEncoding;
 use wit_parser::Resolve;
 
-use crate::{ALLOCATOR, CHECK_WIT, WIT, component, engine, limits};
+use crate::{ALLOCATOR, CHECK_WIT, WASI_WIT, WIT, component, engine, limits};
 
 /// The self-test has no reply of this length.
 pub const TRAP_ON_THREE_BYTES: &str =
@@ -16,6 +16,10 @@ pub const TRAP_ON_THREE_BYTES: &str =
 /// 48 bytes, with its body at offset 20. A verdict has 16 bytes, with its reason at offset 2.
 #[derive(Default)]
 pub struct Checker {
+    /// Additional imports of its world.
+    pub imports: &'static str,
+    /// The module's imports.
+    pub head: &'static str,
     /// The check's only reason.
     pub reason: &'static str,
     /// Changes the description, whose transport is at offset 20.
@@ -30,7 +34,7 @@ pub struct Checker {
 
 impl Checker {
     pub fn build(&self) -> Vec<u8> {
-        let Self { reason, describe, each_seed, after_prepare, each_reply, after_judge } = self;
+        let Self { imports, head, reason, describe, each_seed, after_prepare, each_reply, after_judge } = self;
         let list_of = |size: u32, each: String| {
             format!(
                 "(local $out i32) (local $i i32) (local $at i32) (local $reply i32)
@@ -51,6 +55,7 @@ impl Checker {
         let reason_bytes = reason.len();
         let text = format!(
             r#"(module
+              {head}
               (memory (export "memory") 2)
               (data (i32.const 16) "guest") (data (i32.const 32) "1") (data (i32.const 64) "{reason}")
               {ALLOCATOR}
@@ -75,8 +80,12 @@ impl Checker {
         let mut module = wat::parse_str(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
         let mut resolve = Resolve::default();
         resolve.push_str("policy.wit", WIT).unwrap();
-        let package = resolve.push_str("check.wit", CHECK_WIT).unwrap();
-        let world = resolve.select_world(&[package], Some("check-policy")).unwrap();
+        resolve.push_str("check.wit", CHECK_WIT).unwrap();
+        let guest = format!(
+            "package test:guest; world guest {{ include pingward:check/check-policy@1.0.0; {imports} }} {WASI_WIT}"
+        );
+        let package = resolve.push_str("guest.wit", &guest).unwrap();
+        let world = resolve.select_world(&[package], Some("guest")).unwrap();
         wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
         component(&module)
     }

@@ -125,6 +125,25 @@ pub fn logging_guest() -> Guest {
     }
 }
 
+/// A guest that draws from WASI, as a runtime does when it starts. The number becomes the first member's strikes, and an
+/// odd one warns that member.
+pub fn lottery_guest() -> Guest {
+    Guest {
+        imports: "import wasi:random/random@0.2.6;",
+        head: r#"(import "wasi:random/random@0.2.6" "get-random-bytes" (func $random (param i64 i32)))"#.into(),
+        more: r#"(func (export "_initialize") (call $random (i64.const 2) (i32.const 256)))"#.into(),
+        after: "(if (local.get $n) (then
+                  (local.set $at (call $zeros (i32.mul (local.get $n) (i32.const 2))))
+                  (i32.store16 (local.get $at) (i32.load16_u (i32.load (i32.const 256))))
+                  (call $list (i32.add (local.get $out) (i32.const 4)) (local.get $at) (local.get $n))
+                  (local.set $i (call $zeros (local.get $n)))
+                  (i32.store8 (local.get $i) (i32.and (i32.load8_u (local.get $at)) (i32.const 1)))
+                  (call $list (i32.add (local.get $out) (i32.const 12)) (local.get $i) (local.get $n))))"
+            .into(),
+        ..valid_guest()
+    }
+}
+
 impl Guest {
     fn text(&self) -> String {
         let Self { version, head, pages, more, realloc, describe, before, after, .. } = self;

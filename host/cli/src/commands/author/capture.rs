@@ -250,10 +250,16 @@ impl CapturedCase {
         }
     }
 
-    /// The round's own component runs as it did in the round, and any other as if it were staged today.
+    /// The round's own component runs as it did in the round, and any other as `policy test` runs the case.
     fn wasi_answers(&self, component: &[u8]) -> WasiAnswers {
         let is_own = Digest::of(component).to_string() == self.view.component;
-        if is_own { self.view.wasi_answers() } else { WasiAnswers::NEWEST }
+        if is_own {
+            self.view.wasi_answers()
+        } else if self.view.has_fixed_random() {
+            WasiAnswers::Clock
+        } else {
+            WasiAnswers::NEWEST
+        }
     }
 
     /// Reduces the case to the fewest members that cause its fault.
@@ -313,8 +319,14 @@ fn case_remarks(view: &InputsView, inputs: &Inputs) -> Vec<String> {
 fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
     let remarks = case_remarks(view, inputs);
     let name = format!("{}, round {}", view.slot, view.round);
-    let mut written =
-        CaseWriter { remarks: &remarks, name: &name, inputs, names, expected: Expected::Fault(FaultKind::NotPrepared) };
+    let mut written = CaseWriter {
+        remarks: &remarks,
+        name: &name,
+        inputs,
+        has_fixed_random: view.has_fixed_random(),
+        names,
+        expected: Expected::Fault(FaultKind::NotPrepared),
+    };
     if let Some(fault) = &view.fault {
         let kind = FaultKind::parse(&fault.kind);
         written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);

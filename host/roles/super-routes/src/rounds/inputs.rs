@@ -337,6 +337,7 @@ impl RebuiltCall<'_> {
             engine: self.settle.engine.clone(),
             answers_wasi: self.row.description.answers_wasi,
             answers_clock: self.row.description.answers_clock,
+            answers_seed: self.row.description.answers_seed,
             input: self.input_digest.to_string(),
             now_ms: round.now_ms,
             elapsed_ms: round.elapsed_ms,

@@ -161,6 +161,8 @@ pub(super) struct RoundKeys {
     pub(super) suspect: bool,
     /// 64 hex digits.
     pub(super) seed: String,
+    /// Whether WASI's random bytes ignore the seed, as in a policy that was staged at an earlier feature level.
+    pub(super) fixed_random: bool,
 }
 
 /// A signing policy's inputs for one record.

@@ -28,6 +28,8 @@ pub struct CaseWriter<'a> {
     pub name: &'a str,
     /// The call.
     pub inputs: &'a Inputs,
+    /// Whether the call got random bytes that did not follow from its seed.
+    pub has_fixed_random: bool,
     /// Names of the members. Empty or missing names are left out.
     pub names: &'a [String],
     /// The expected result.
@@ -95,10 +97,12 @@ impl CaseWriter<'_> {
 
     fn round(&self, out: &mut String) {
         let round = &self.inputs.round;
+        let fixed_random = if self.has_fixed_random { ", fixed_random = true" } else { "" };
         line(
             out,
             &format!(
-                "round = {{ number = {}, now_ms = {}, elapsed_ms = {}, interval_ms = {}, suspect = {}, seed = {} }}",
+                "round = {{ number = {}, now_ms = {}, elapsed_ms = {}, interval_ms = {}, suspect = {}, \
+                 seed = {}{fixed_random} }}",
                 round.number,
                 round.now_ms,
                 round.elapsed_ms,

@@ -2,11 +2,11 @@
 //! that cause it.
 
 use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
-use guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest};
+use guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest, lottery_guest};
 use kernel::Settings;
 use kernel::policies::calls::Inputs;
-use kernel::policies::interface::{Policy, Slot, sample};
-use policy::{Environment, Purpose, admit, prepare};
+use kernel::policies::interface::{Policy, Slot, WasiAnswers, sample};
+use policy::{Environment, Purpose, admit, admit_for_cluster, prepare};
 
 /// A policy that panics if a member has the class 7.
 fn panics_for_class_7() -> Guest {
@@ -37,6 +37,25 @@ fn read_case(text: &str) -> Case {
 
 fn run_case(text: &str, component: &[u8]) -> CaseResult {
     read_case(text).run(engine(), Slot::Ban, component).unwrap()
+}
+
+#[test]
+fn a_written_call_gets_the_random_bytes_of_its_round() {
+    let component = lottery_guest().build();
+    for answers in [WasiAnswers::Clock, WasiAnswers::Seed] {
+        let policy = admit_for_cluster(engine(), Slot::Ban, &component, "{}", &limits(), answers).unwrap().policy;
+        let (round, members, memory) = sample(policy.description());
+        let settings = Settings::default();
+        let inputs = Inputs { slot: Slot::Ban, config: "{}".into(), round, members, memory, settings };
+        let judgement = policy.judge(&inputs.call()).result.unwrap();
+
+        for has_fixed_random in [false, true] {
+            let expected = Expected::Judged(&judgement, &[]);
+            let writer =
+                CaseWriter { remarks: &[], name: "draw", inputs: &inputs, has_fixed_random, names: &[], expected };
+            assert_eq!(run_case(&writer.text(), &component).passed(), has_fixed_random != answers.has_seed());
+        }
+    }
 }
 
 #[test]
@@ -128,7 +147,9 @@ fn recorded_round_passes_and_another_config_shows_differences() {
     let judgement = inputs.judge(&admitted.policy).result.unwrap();
     let reasons = &admitted.description.reasons;
     let expected = Expected::Judged(&judgement, reasons);
-    let text = CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, names: &[], expected }.text();
+    let text =
+        CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, has_fixed_random: false, names: &[], expected }
+            .text();
 
     let result = run_case(&text, BAN_STRIKES);
     assert!(result.passed(), "{result:?}\n{text}");
@@ -149,7 +170,9 @@ fn recorded_reward_round_passes() {
     let inputs = inputs(Slot::Reward, config, &admitted.policy);
     let paid = inputs.reward(&admitted.policy).result.unwrap();
     let expected = Expected::Paid(&paid, &admitted.description.reasons);
-    let text = CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, names: &[], expected }.text();
+    let text =
+        CaseWriter { remarks: &[], name: "round 100", inputs: &inputs, has_fixed_random: false, names: &[], expected }
+            .text();
 
     let result = read_case(&text).run(engine(), Slot::Reward, REWARD_FLAT).unwrap();
     assert!(result.passed(), "{result:?}\n{text}");

@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_macros, reason = "the code that wasmtime derives has debug assertions")]
 
 use kernel::Digest;
-use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{Slot, WasiAnswers};
 use wasmtime::component::{ComponentNamedList, ComponentType, Lift, LinkerInstance, Lower, Resource};
 use wasmtime::{StoreContextMut, Trap, WasmBacktrace};
 
@@ -40,18 +40,26 @@ pub(crate) struct WasiState {
     /// What the wall clock shows throughout the call, ms since 1970. It stays 0 in `describe`, which has no time.
     pub(crate) time_ms: u64,
     clock: Clock,
+    /// Without a seed, every call gets the same random bytes.
+    seed: Option<Digest>,
     random_blocks: u64,
 }
 
 impl WasiState {
     pub(crate) fn new(log_bytes: u64) -> Self {
-        Self { output: Output::new(log_bytes), time_ms: 0, clock: Clock::new(READY), random_blocks: 0 }
+        Self { output: Output::new(log_bytes), time_ms: 0, clock: Clock::new(READY), seed: None, random_blocks: 0 }
+    }
+
+    /// The slot keeps the draws of the two policies of a round independent.
+    pub(crate) fn seed_random(&mut self, slot: Slot, round_seed: &Digest) {
+        self.seed = Some(Digest::of(&[slot.name().as_bytes(), &round_seed.0].concat()));
     }
 
     /// The blocks differ from each other, because a guest may draw until it gets a suitable number.
     fn random_block(&mut self) -> [u8; 32] {
         self.random_blocks += 1;
-        Digest::of(&self.random_blocks.to_le_bytes()).0
+        let seed = self.seed.as_ref().map_or(&[][..], |seed| &seed.0);
+        Digest::of(&[seed, &self.random_blocks.to_le_bytes()].concat()).0
     }
 
     fn random_number(&mut self) -> u64 {

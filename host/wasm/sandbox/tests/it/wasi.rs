@@ -1,6 +1,7 @@
-//! The constant answers of WASI, their limits, and policies that get none.
+//! The answers of WASI, their limits, and policies that get none.
 
-use guests::{Guest, assert_rejected, engine, limits, valid_guest};
+use guests::checker::Checker;
+use guests::{Guest, assert_rejected, engine, limits, lottery_guest, valid_guest};
 use kernel::policies::interface::WasiAnswers;
 use kernel::policies::interface::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
 use kernel::{Digest, Feature};
@@ -50,15 +51,16 @@ fn run(policy: &PreparedPolicy) -> Evaluation<Judgement> {
 }
 
 #[test]
-fn every_call_gets_the_same_time_and_random_bytes_and_its_output_is_logged() {
-    let policy = prepared(&guest(
+fn without_a_seed_every_call_gets_the_same_time_and_random_bytes_and_its_output_is_logged() {
+    let guest = guest(
         "(call $expect (call $now) (i64.const 1000))
          (call $block (call $timer (i64.const 3600_000_000_000)))
          (call $expect (call $now) (i64.const 3600_000_002_000))
          (call $random (i64.const 8) (i32.const 256))
          (call $expect (i64.load (i32.load (i32.const 256))) (i64.const 0xa63f41d436a19f7c))
          (call $print (i32.const 6))",
-    ));
+    );
+    let policy = staged_with(&guest, WasiAnswers::Clock);
 
     let first = run(&policy);
     let second = run(&policy);
@@ -66,6 +68,36 @@ fn every_call_gets_the_same_time_and_random_bytes_and_its_output_is_logged() {
     assert_eq!(first.result.unwrap(), second.result.unwrap());
     assert_eq!(first.fuel, second.fuel);
     assert_eq!((first.log.len(), first.log[0].message.as_str()), (1, "thread"));
+}
+
+/// The number that [`lottery_guest`] draws in a round whose seed repeats one byte.
+fn draw(policy: &PreparedPolicy, seed: u8) -> u16 {
+    let (mut round, members, memory) = sample(policy.description());
+    round.seed = Digest([seed; 32]);
+    policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &memory }).result.unwrap().strikes[0]
+}
+
+/// Stored decisions depend on these numbers.
+#[test]
+fn random_bytes_follow_from_the_seed_unless_the_policy_was_staged_before_they_did() {
+    let policy = prepared(&lottery_guest());
+    assert_eq!(policy.description().feature(), Feature::SafeDefaults);
+    assert_eq!([1, 2, 1].map(|seed| draw(&policy, seed)), [6_642, 4_239, 6_642]);
+
+    for earlier in [WasiAnswers::Runtime, WasiAnswers::Clock] {
+        let policy = staged_with(&lottery_guest(), earlier);
+        assert_eq!([1, 2].map(|seed| draw(&policy, seed)), [40_828; 2]);
+    }
+}
+
+#[test]
+fn a_policy_without_a_round_needs_no_feature_for_its_random_bytes() {
+    let checker = Checker {
+        imports: "import wasi:random/random@0.2.6;",
+        head: r#"(import "wasi:random/random@0.2.6" "get-random-bytes" (func $random (param i64 i32)))"#,
+        ..Checker::default()
+    };
+    assert_eq!(checker.admit().unwrap().description.feature(), Feature::WasiAnswers);
 }
 
 #[test]
@@ -122,9 +154,10 @@ fn the_wall_clock_shows_the_time_of_the_round_unless_the_policy_was_staged_befor
         now_ms / 1_000,
         now_ms % 1_000 * 1_000_000
     ));
-    let policy = prepared(&reader);
+    let policy = staged_with(&reader, WasiAnswers::Clock);
     assert_eq!(policy.description().feature(), Feature::WallClock);
     run(&policy).result.unwrap();
+    run(&prepared(&reader)).result.unwrap();
 
     let fault = run(&staged_with(&reader, WasiAnswers::Runtime)).result.unwrap_err();
     assert!(fault.kind == FaultKind::Trap && fault.message.contains("has no wall clock"), "{fault}");

@@ -55,6 +55,7 @@ mod tests {
                 reads_authors: false,
                 answers_wasi: false,
                 answers_clock: false,
+                answers_seed: false,
             },
             ready_seats: draw.some(|draw| Seat(draw.below(8) as u8)),
             staged: RoundId(draw.number()),

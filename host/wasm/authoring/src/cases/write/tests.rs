@@ -75,7 +75,7 @@ proptest! {
         let remarks = ["a remark\nof two lines".to_string()];
 
         for expected in [Expected::Fault(FaultKind::Fuel), Expected::Judged(&judgement, &reasons)] {
-            let text = CaseWriter { remarks: &remarks, name: "a \"case\"", inputs: &inputs, names: &names, expected }.text();
+            let text = CaseWriter { remarks: &remarks, name: "a \"case\"", inputs: &inputs, has_fixed_random: false, names: &names, expected }.text();
             let read = cases(&text).unwrap_or_else(|error| panic!("{error}\n{text}"));
             prop_assert_eq!(read[0].name(), "a \"case\"");
             let again = read[0].inputs(Slot::Ban, &description()).unwrap().unwrap();
