@@ -25,6 +25,7 @@ mod python;
 mod rust;
 mod typescript;
 
+use python::FixedDraw;
 pub use rust::TARGET;
 
 /// Size of the stack inside a component's memory. Compilers use up to 1 MiB by default. The host clears a component's
@@ -196,6 +197,9 @@ pub enum BuildError {
         /// What to write into `Cargo.toml`.
         cure: String,
     },
+    /// A policy in Python draws random numbers that no call reseeds.
+    #[error("{0}")]
+    FixedDraw(FixedDraw),
     /// The component is larger than a node accepts.
     #[error(
         "{}: the component has {size} bytes; the limit is {COMPONENT_BYTES}: remove unused code and data", dir.display()

@@ -2,7 +2,7 @@
 //!
 //! - [`project()`] writes the files of a new policy.
 //! - [`build()`] compiles a source folder, and [`pack()`] wraps the resulting module into a component.
-//!   [`newer_source()`] finds an edit since the last build, and [`unseeded_draws()`] a lottery without a seed.
+//!   [`newer_source()`] finds an edit since the last build.
 //! - [`cases()`] reads test cases. [`CaseWriter`] writes a recorded call as one, and [`FailedCall`] reduces a fault to
 //!   the members that cause it.
 //! - [`measure()`] reports the fuel and the time of a call.
@@ -10,7 +10,6 @@
 
 mod build;
 mod cases;
-mod chance;
 mod measure;
 mod minimize;
 mod pack;
@@ -19,7 +18,6 @@ mod sources;
 
 pub use build::{BuildError, BuildOptions, BuiltComponent, Language, TARGET, build};
 pub use cases::{Case, CaseError, CaseResult, CaseWriter, Expected, MAX_CALL_MEMBERS, cases, unhex};
-pub use chance::{UnseededDraw, unseeded_draws};
 pub use measure::{Measurement, measure, measure_check, measure_review};
 pub use minimize::{FailedCall, MinimalFailure};
 pub use pack::{Label, PackError, compiler_of, pack};

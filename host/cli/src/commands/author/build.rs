@@ -64,15 +64,7 @@ impl Build {
 
 fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, Failure> {
     note(&format!("building {}", dir.display()));
-    warn_about_chance(dir);
     authoring::build(dir, out, options).map_err(|error| Failure::plain(error.to_string()))
-}
-
-/// Warns if the folder is a project in Python that draws random numbers without the round's seed.
-pub fn warn_about_chance(dir: &Path) {
-    for draw in authoring::unseeded_draws(dir) {
-        note(&format!("warning: {draw}"));
-    }
 }
 
 /// Builds the project if `path` is the folder of one, and returns its component file. Returns any other path as it is.

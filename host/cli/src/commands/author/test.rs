@@ -1,6 +1,6 @@
 //! `pingward policy test`: runs a policy's test cases, and shows differences and faults.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use authoring::CaseError;
 use clap::Args;
@@ -14,7 +14,7 @@ use kernel::Settings;
 use kernel::policies::interface::Slot;
 use serde_json::json;
 
-use super::build::{build_if_project, warn_about_chance};
+use super::build::build_if_project;
 use super::capture::MAX_CASES_BYTES;
 use super::fault::explain_fault;
 use crate::commands::author::check::explain_self_test_fault;
@@ -52,9 +52,6 @@ impl Test {
     pub fn run(self) -> Result<(), Failure> {
         let component = build_if_project(&self.file)?;
         let bytes = read_component(&component)?;
-        if component == self.file && component.is_file() {
-            warn_about_chance(component.parent().filter(|folder| folder.is_dir()).unwrap_or(Path::new(".")));
-        }
         let file = self.cases.unwrap_or_else(|| component.with_file_name("cases.toml"));
         let location = file.display().to_string();
         let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;

@@ -1,7 +1,8 @@
 //! Builds a policy in Python with componentize-py, which imports `rule.py` and stores a snapshot of the interpreter.
 //!
 //! A generated entry module imports the rule, and then `python/pingward_imports.py`, which adds the modules that the
-//! standard library imports late. The snapshot contains random seeds, so two builds differ in their bytes.
+//! standard library imports late. In a reward or ban policy, `python/pingward_chance.py` reseeds Python's generators in
+//! each round. The snapshot contains random seeds, so two builds differ in their bytes.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -15,6 +16,10 @@ use serde::Deserialize;
 use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, parse_toml, read};
 use crate::pack::{Label, label_component};
 
+mod draws;
+
+pub use draws::FixedDraw;
+
 const TOOL: &str = "componentize-py";
 /// The file that pins the tool's version, and lists the policy's packages.
 const REQUIREMENTS: &str = "requirements.txt";
@@ -26,6 +31,8 @@ const PURE_PYTHON: &str = "only packages in pure Python work";
 const ENTRY_MODULE: &str = "pingward_entry";
 const IMPORTS_MODULE: &str = "pingward_imports";
 const IMPORTS_SOURCE: &str = include_str!("python/pingward_imports.py");
+const CHANCE_MODULE: &str = "pingward_chance";
+const CHANCE_SOURCE: &str = include_str!("python/pingward_chance.py");
 
 /// The parts of `pyproject.toml` that matter here.
 #[derive(Deserialize)]
@@ -120,11 +127,16 @@ fn pinned_version(requirements: &str) -> Option<&str> {
 /// Builds the policy in `dir`.
 pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, BuildError> {
     let project = Project::read(dir)?;
+    if let Some(draw) = draws::find_fixed(dir, project.slot)? {
+        return Err(BuildError::FixedDraw(draw));
+    }
     let tool = Tool::find(dir, &project.tool_version)?;
 
     let folder = create_build_dir(dir, options, "python")?;
     let entry = entry(project.slot);
-    for (module, text) in [(ENTRY_MODULE, entry.as_str()), (IMPORTS_MODULE, IMPORTS_SOURCE)] {
+    for (module, text) in
+        [(ENTRY_MODULE, entry.as_str()), (IMPORTS_MODULE, IMPORTS_SOURCE), (CHANCE_MODULE, CHANCE_SOURCE)]
+    {
         let path = folder.join(format!("{module}.py"));
         fs::write(&path, text).map_err(|source| BuildError::File { path, source })?;
     }
@@ -139,17 +151,24 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
 /// The module in which the tool looks for the slot's class. The rule comes first, because its imports determine which
 /// late imports are needed.
 fn entry(slot: Slot) -> String {
-    let class = match slot {
-        Slot::Ban => "Ban",
-        Slot::Reward => "Reward",
-        Slot::Signing => "Signing",
-        Slot::Check => "Check",
+    let import = match slot {
+        Slot::Ban => import_with_chance("Ban", "judge"),
+        Slot::Reward => import_with_chance("Reward", "settle"),
+        Slot::Signing => "from rule import Signing".into(),
+        Slot::Check => "from rule import Check".into(),
     };
 
     // Without the second line, the build would write caches into the project and its packages.
     format!(
-        "import sys\nsys.dont_write_bytecode = True\nfrom rule import {class}\nimport {IMPORTS_MODULE}\n\
-         {IMPORTS_MODULE}.complete()\n"
+        "import sys\nsys.dont_write_bytecode = True\n{import}\nimport {IMPORTS_MODULE}\n{IMPORTS_MODULE}.complete()\n"
+    )
+}
+
+/// Imports a class whose `function` decides a round.
+fn import_with_chance(class: &str, function: &str) -> String {
+    format!(
+        "import {CHANCE_MODULE}\n{CHANCE_MODULE}.replace_sources()\nfrom rule import {class}\n\
+         {CHANCE_MODULE}.reseed_before({class}, '{function}')"
     )
 }
 
@@ -339,6 +358,16 @@ mod tests {
             let error = Project::read(&dir).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
+    }
+
+    #[test]
+    fn a_fixed_draw_fails_the_build_before_any_tool_runs() {
+        let (_folder, dir) = new_project(Slot::Signing);
+        fs::write(dir.join("rule.py"), "import random\ndef review():\n    random.random()").unwrap();
+
+        let error = build(&dir, &BuildOptions::default()).err().unwrap().to_string();
+        assert!(error.contains("rule.py:3: `random.random` gives the same result in every call"), "{error}");
+        assert!(error.ends_with("`random.Random(record.digest)`"), "{error}");
     }
 
     #[test]

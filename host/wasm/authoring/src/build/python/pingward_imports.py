@@ -105,7 +105,7 @@ def refuse_time_zone(key: str) -> None:
     )
 
 
-def hide_frame(function: Callable[..., None]) -> None:
+def hide_frame(function: Callable[..., object]) -> None:
     """The message of a fault names the author's functions, and omits those whose file name begins with `<`."""
     function.__code__ = function.__code__.replace(co_filename="<pingward>")
 
