@@ -56,6 +56,18 @@ pub struct LastBan {
     /// When the member returned, ms since 1970. Time in which it stayed away is no good conduct.
     #[n(1)]
     pub end_ms: u64,
+    /// `None` if the member returned below feature level 15.
+    #[n(2)]
+    pub origin: Option<BanOrigin>,
+}
+
+/// The decision behind a [`LastBan`], by which a lift of a policy's bans finds it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct BanOrigin {
+    #[n(0)]
+    pub policy: Digest,
+    #[n(1)]
+    pub round: RoundId,
 }
 
 impl Member {
@@ -104,6 +116,17 @@ impl Member {
         self.hot.serves_ban && settled >= self.hot.until && self.hot.presence == Presence::Up
     }
 
+    /// Whether a policy has given the member's last ban, in the round `since` or later.
+    fn has_last_ban_by(&self, policy: Digest, since: RoundId) -> bool {
+        let Some(ban) = self.profile.last_ban else { return false };
+        let is_on_probation = self.hot.standing == Standing::Probation;
+
+        // Without a stored origin, only a probation still shows who gave the ban.
+        let decided_by = self.profile.decided_by.filter(|_| is_on_probation);
+        let origin = ban.origin.or_else(|| Some(BanOrigin { policy: decided_by?, round: self.hot.excluded_at }));
+        origin.is_some_and(|origin| origin.policy == policy && origin.round >= since)
+    }
+
     /// The number of rounds for which the member could have joined again and did not. It is forgotten after
     /// `guardrails.forget_days`.
     pub(crate) fn rounds_absent(&self, settled: RoundId) -> u64 {
@@ -133,10 +156,12 @@ impl State {
             return;
         }
 
-        if stores_last_bans && member.profile.decided_by.is_some() {
+        if stores_last_bans && let Some(policy) = member.profile.decided_by {
             let rounds = member.hot.until.since(member.hot.excluded_at).max(1);
             let length_ms = rounds.saturating_mul(self.meta.settings.interval_ms);
-            member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms });
+            let origin = BanOrigin { policy, round: member.hot.excluded_at };
+            let origin = self.meta.level.has(Feature::SafeDefaults).then_some(origin);
+            member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms, origin });
         }
 
         let starts_afresh = self.meta.level.has(Feature::FreshStartAfterBan);
@@ -293,9 +318,18 @@ impl State {
         Ok(Reply::Changed { count: nodes.len() as u64 })
     }
 
+    /// The number of members that [`State::lift_policy`] changes. Previews call this too.
+    pub fn count_lifted(&self, policy: Digest, since: RoundId) -> usize {
+        let affected = self.affected_by_policy(policy, since).into_iter().map(|(node, _)| node);
+        affected.chain(self.last_banned_by(policy, since)).collect::<BTreeSet<_>>().len()
+    }
+
+    fn last_banned_by(&self, policy: Digest, since: RoundId) -> Vec<NodeId> {
+        self.members.iter().filter(|(_, member)| member.has_last_ban_by(policy, since)).map(|(node, _)| *node).collect()
+    }
+
     /// The members for which a policy has requested an exclusion since a round, each with whether it took effect.
-    /// Previews call this too.
-    pub fn affected_by_policy(&self, policy: Digest, since: RoundId) -> Vec<(NodeId, bool)> {
+    fn affected_by_policy(&self, policy: Digest, since: RoundId) -> Vec<(NodeId, bool)> {
         let was_held = |member: &Member| member.hot.held_by == Some(policy) && member.hot.held_at >= since;
         let is_excluded = |member: &Member| {
             let hot = &member.hot;
@@ -314,6 +348,8 @@ impl State {
     /// if they are already on probation. If a guardrail held the policy's request, and another policy then excluded the
     /// member, that exclusion is undone as well. A member whose exclusion was only held keeps its standing. All these
     /// members lose their strikes and the policy's memory of them.
+    ///
+    /// Every last ban that the policy has given since that round is cleared too, also if the probation after it is over.
     pub(crate) fn lift_policy(
         &mut self,
         policy: Digest,
@@ -321,28 +357,31 @@ impl State {
         decision: Decision<'_>,
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
+        let count = self.count_lifted(policy, since);
+        for node in self.last_banned_by(policy, since) {
+            self.forget_last_ban(node, effects);
+        }
+
         let affected = self.affected_by_policy(policy, since);
         for (node, is_excluded) in &affected {
             let Some(member) = self.members.get(node) else { continue };
-            // Only a member that is back has this policy's ban as its last one.
-            let has_served = member.hot.standing == Standing::Probation && member.profile.decided_by == Some(policy);
             if *is_excluded {
                 self.override_standing(*node, Standing::Good, 0, RoundId(0), decision, effects);
             } else {
                 self.override_standing(*node, member.hot.standing, 0, member.hot.until, decision, effects);
             }
             self.clear_memory_of(policy, *node, effects);
-            if has_served {
-                self.forget_last_ban(*node, effects);
-            }
         }
 
         let all = affected.len();
         let lifted = affected.iter().filter(|(_, is_excluded)| *is_excluded).count();
         let from = format!("by {policy} since round {since}");
-        let to = format!("{lifted} members are good, {} were held", all - lifted);
+        let mut to = format!("{lifted} members are good, {} were held", all - lifted);
+        if count > all {
+            to += &format!(", {} only lose their last ban", count - all);
+        }
         decision.log_change(ChangeSubject::LiftByPolicy, from, to, effects);
-        Ok(Reply::Changed { count: all as u64 })
+        Ok(Reply::Changed { count: count as u64 })
     }
 
     /// Clears a member's row in each memory that a ban policy may have written to.

@@ -184,6 +184,8 @@ fn banned_text(answer: &Banned, selection: &Selection) -> String {
 /// The nodes return to good standing, and their strikes and ban policy memory are cleared. Banned nodes return when
 /// they next connect to a super, and those from a list when the round ends. For several nodes, a list or a label, the command
 /// shows the nodes, and asks first.
+///
+/// With --policy, nodes that have already served such a ban lose it from their record, so that it lengthens no later ban.
 #[derive(Debug, Args)]
 #[command(
     mut_arg("nodes", |nodes| nodes.required_unless_present("policy")),

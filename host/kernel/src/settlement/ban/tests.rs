@@ -1,8 +1,11 @@
 use alloc::vec::Vec;
 
-use super::LastBan;
-use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{ChangeSubject, ClusterEvent, Command, Operation, Rejection, Reply, RowWrite, Settings};
+use super::{BanOrigin, LastBan};
+use crate::transcripts::world::{SimulatedRound, World, node, policy};
+use crate::{
+    ChangeSubject, ClusterEvent, Command, FeatureLevel, Operation, Rejection, Reply, RoundId, RowWrite, Settings,
+    Standing,
+};
 
 const NAMES: [&str; 3] = ["A", "B", "C"];
 
@@ -58,19 +61,88 @@ fn serve(world: &mut World) {
     world.apply(Command::Join(world.join("A"))).reply.unwrap();
 }
 
-#[test]
-fn only_a_served_ban_of_a_policy_is_remembered_and_a_lift_forgets_it() {
-    let mut world = World::create(Settings::default(), &["strikes:1,2,3,4"]);
+const BANNING: &str = "strikes:1,2,3,4";
+
+/// A cluster in which `BANNING` has banned A in the last round.
+fn cluster_with_ban(level: FeatureLevel) -> World {
+    let mut world = World::at_level(level, Settings::default(), &[BANNING]);
     for name in NAMES {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
     }
-    while !banned(&world)[0] {
+    miss_until_banned(&mut world);
+    world
+}
+
+fn miss_until_banned(world: &mut World) {
+    while !banned(world)[0] {
         world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
     }
+}
+
+fn end_probation(world: &mut World) {
+    while world.state.members[&node("A")].hot.standing != Standing::Good {
+        world.settle(&SimulatedRound::default());
+    }
+}
+
+/// Lifts a policy's bans, and returns the number of changed members, which the preview must give too.
+fn lift(world: &mut World, name: &str, since: RoundId) -> usize {
+    let count = world.state.count_lifted(policy(name), since);
+    let outcome = world.operate("wrong", Operation::LiftPolicy { policy: policy(name), since });
+    assert_eq!(outcome.reply, Ok(Reply::Changed { count: count as u64 }));
+    count
+}
+
+#[test]
+fn a_lift_of_a_policy_clears_the_last_bans_that_it_gave_since_the_round() {
+    let mut world = cluster_with_ban(FeatureLevel::NEWEST);
+    let round = world.state.meta.settled;
+    serve(&mut world);
+    end_probation(&mut world);
+    world.settle(&SimulatedRound { down: [node("A")].into(), ..SimulatedRound::default() });
+
+    assert_eq!(lift(&mut world, "lenient", round), 0);
+    assert_eq!(lift(&mut world, BANNING, round.next()), 0);
+    assert!(last_ban(&world).is_some());
+
+    assert_eq!(lift(&mut world, BANNING, round), 1);
+    assert_eq!(last_ban(&world), None);
+    assert_eq!(world.state.members[&node("A")].hot.strikes, 1, "the strike is from after the ban");
+}
+
+#[test]
+fn a_lift_during_a_second_ban_also_clears_the_first() {
+    let mut world = cluster_with_ban(FeatureLevel::NEWEST);
+    serve(&mut world);
+    miss_until_banned(&mut world);
+
+    assert_eq!(lift(&mut world, BANNING, RoundId(1)), 1);
+    assert_eq!((banned(&world)[0], last_ban(&world)), (false, None));
+}
+
+#[test]
+fn a_last_ban_from_before_an_upgrade_is_found_only_during_its_probation() {
+    for is_probation_over in [false, true] {
+        let mut world = cluster_with_ban(FeatureLevel(14));
+        serve(&mut world);
+        world.raise_level(FeatureLevel::NEWEST);
+        if is_probation_over {
+            end_probation(&mut world);
+        }
+
+        lift(&mut world, BANNING, RoundId(1));
+        assert_eq!(last_ban(&world).is_some(), is_probation_over);
+    }
+}
+
+#[test]
+fn only_a_served_ban_of_a_policy_is_remembered_and_a_lift_forgets_it() {
+    let mut world = cluster_with_ban(FeatureLevel::NEWEST);
+    let origin = Some(BanOrigin { policy: policy(BANNING), round: world.state.meta.settled });
     assert_eq!(last_ban(&world), None);
 
     serve(&mut world);
-    let served = Some(LastBan { length_ms: 4 * world.state.meta.settings.interval_ms, end_ms: world.now_ms });
+    let served = Some(LastBan { length_ms: 4 * world.state.meta.settings.interval_ms, end_ms: world.now_ms, origin });
     assert_eq!(last_ban(&world), served);
 
     world.operate("abuse", ban(&["A"])).reply.unwrap();

@@ -179,7 +179,7 @@ impl Lift {
         state.check_reason(reason)?;
         match self {
             Self::Nodes(nodes) => state.select_members(nodes).map(|members| members.len()),
-            Self::Policy { policy, since } => Ok(state.affected_by_policy(*policy, *since).len()),
+            Self::Policy { policy, since } => Ok(state.count_lifted(*policy, *since)),
         }
     }
 
@@ -195,7 +195,8 @@ impl Lift {
 ///
 /// The members become `good`, with 0 strikes and an empty memory of the ban policy. They return to the queue when they
 /// next connect. With `policy`, a member whose ban or suspension was held, so that it never took
-/// effect, keeps its standing and loses its strikes.
+/// effect, keeps its standing and loses its strikes. The last bans that this policy has given since that round are
+/// cleared too, so that they lengthen no later ban.
 #[utoipa::path(post, path = "/v1/bans/lift", tag = "operator", params(DryRunQuery), request_body = LiftBody,
     responses((status = 200, body = Changed)))]
 pub async fn lift(
