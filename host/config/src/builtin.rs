@@ -107,8 +107,8 @@ pub fn unknown_name_hint(name: &str) -> String {
     suggestion(name).unwrap_or_else(|| "`pingward policy builtins` lists the names".into())
 }
 
-/// The default policy of a slot: the last target of an automatic rollback. The slot `check` has none, because only the
-/// operator knows which service the members provide.
+/// The default policy of a slot. The slot `check` has none, because only the operator knows which service the members
+/// provide.
 pub const fn for_slot(slot: Slot) -> Option<&'static Builtin> {
     match slot {
         Slot::Reward => Some(&REWARD),

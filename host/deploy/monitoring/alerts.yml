@@ -469,8 +469,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds, or was replaced automatically in the last 24 hours."
-          description: "`pingward policy list` shows which policy failed, and why. Raise the limit that it exceeds, activate a corrected policy, or run `pingward policy rollback {{ $labels.slot }}`."
+          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds, or was replaced automatically in the last 24 hours. Its faulty rounds decide nothing."
+          description: "`pingward status` says whether the policy stays active, and what to do. Raise the limit that it exceeds, or activate a corrected policy. Then pay for unpaid rounds with `pingward compensate`."
       - alert: PingwardPayStopped
         expr: |-
           max by (cluster, about) (pingward_alerts{code="pay_stopped"}) > 0
@@ -489,7 +489,7 @@ groups:
           severity: warning
         annotations:
           summary: "Nodes are up, but none has earned points for six rounds or more. That is over twice as long as any recent pause."
-          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
+          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy. If the policy has no faults, you can also run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
           max by (cluster, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0

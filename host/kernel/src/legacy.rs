@@ -14,6 +14,7 @@ pub(crate) mod first_merge;
 pub(crate) mod guard;
 mod hold;
 pub(crate) mod labels;
+mod last_resort;
 mod memory;
 pub(crate) mod one_saved_memory;
 pub(crate) mod pool;

@@ -1,6 +1,6 @@
 //! The life cycle of a policy: it is uploaded through the log in pieces, staged, acknowledged by the supers, and
-//! activated from a round on. An operator can roll it back. A reward or ban policy is also rolled back automatically
-//! after repeated faults, but a check or signing policy is not. See `protocol.md#policy-changes`.
+//! activated from a round on. An operator can roll it back. After repeated faults, a policy is also rolled back
+//! automatically, unless it is a signing policy, or there is a [`RollbackObstacle`]. See `protocol.md#policy-changes`.
 //!
 //! A cluster has one *slot* for each kind of decision: reward, ban, check and signing. A slot has at most one active
 //! policy, and is *neutral* without one. A *staged* policy is known to the cluster, but decides nothing yet. A *fault*
@@ -45,6 +45,7 @@ use crate::{
 };
 
 pub mod approval;
+mod automatic_rollback;
 pub mod calls;
 pub mod change;
 pub mod columns;
@@ -56,6 +57,7 @@ pub mod stage;
 mod switch;
 pub mod upload;
 
+pub use automatic_rollback::RollbackObstacle;
 pub use failure::PolicyFailure;
 pub use memory::handover::{IncomingMemory, Switch};
 pub use memory::memories::MemoryPlace;
@@ -134,7 +136,7 @@ pub struct SlotRow {
     /// The policy that was active before; a rollback reactivates it.
     #[n(1)]
     pub previous: Option<Digest>,
-    /// The fallback of an automatic rollback if there is no previous policy.
+    /// Below feature level 15, the target of an automatic rollback if there is no previous policy.
     #[n(2)]
     pub builtin: Option<Digest>,
     /// The next policy, with its first round.
@@ -193,6 +195,13 @@ pub struct SlotRow {
     /// Describes [`SlotState::saved`]; the one that was saved last comes first. `None` if there are none.
     #[n(20)]
     pub saved: Option<Vec<memory::memories::SavedRow>>,
+    /// `Some(true)` once the active policy has decided a round with members since its activation. Rounds below feature
+    /// level 15 do not count.
+    #[n(21)]
+    pub has_decided: Option<bool>,
+    /// What `has_decided` was when the previous policy was replaced. A restore that replaces the memories clears it.
+    #[n(22)]
+    pub previous_has_decided: Option<bool>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -235,7 +244,7 @@ pub(crate) struct Activation {
 /// A policy that will become active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ScheduledActivation {
-    /// The policy; `None` = the slot becomes neutral.
+    /// The policy; `None` = the slot becomes neutral, which happens only below feature level 15.
     #[n(0)]
     pub policy: Option<Digest>,
     /// The first round that it decides.
@@ -282,7 +291,7 @@ impl State {
             slot == Slot::Signing
                 && self.record_index.pending.iter().any(|batch| self.is_policy_of_batch(*batch, policy))
         };
-        row.policies().any(|used| used == *policy) || has_open_batch()
+        row.policies().any(|used| used == *policy) || self.is_last_resort(slot, policy) || has_open_batch()
     }
 
     /// Whether the policy evaluates a batch.
@@ -412,17 +421,20 @@ impl State {
         });
     }
 
-    /// Counts the slot's fault in `round`, if any. After too many faults it schedules the previous policy. If there is
-    /// none, it schedules the builtin policy, and without that the slot becomes neutral.
+    /// Counts the slot's fault in `round`, if any. After too many faults it schedules the previous policy, unless there
+    /// is a [`RollbackObstacle`].
     pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, effects: &mut Effects) {
-        let max_faults = self.meta.settings.return_faults as usize;
+        let max_faults = self.meta.settings.return_faults;
         let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
         let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
         let continues_series = fault.is_some() && self.has(Feature::FaultSeries);
 
-        let row = &self.slot(slot).row;
-        let may_return = |digest: &Digest| Some(*digest) != row.active && self.check_approved(digest).is_ok();
-        let target = row.rollback_target().filter(may_return).or(row.builtin.filter(may_return));
+        let obstacle = fault.and_then(|_| self.rollback_obstacle(slot));
+        let target = if self.has(Feature::SafeDefaults) {
+            self.slot(slot).row.rollback_target()
+        } else {
+            self.legacy_rollback_target(slot)
+        };
 
         let row = &mut self.slot_mut(slot).row;
         let before = row.clone();
@@ -469,9 +481,13 @@ impl State {
 
         // A scheduled automatic rollback stays, and so does an operator's activation that replaces the policy in time.
         let replaced = row.scheduled.is_some_and(|s| s.is_rollback || s.round <= round.plus(NOTICE_ROUNDS));
-        let must_roll_back = (row.faults.len() >= max_faults || row.is_too_slow()) && !replaced;
+        let is_over_limit = row.has_failed_too_often(max_faults) && !replaced;
+        let must_roll_back = is_over_limit && obstacle.is_none();
         if must_roll_back {
             row.faults.clear();
+        }
+        if let Some(obstacle) = obstacle.filter(|_| is_over_limit && limit.is_none()) {
+            detail = alloc::format!("{detail}; the policy stays active, because {obstacle}");
         }
 
         let policy = row.active;
@@ -506,6 +522,11 @@ impl SlotRow {
         self.scheduled.map_or(self.active, |scheduled| scheduled.policy)
     }
 
+    /// Whether the active policy has enough faults for an automatic rollback.
+    pub(crate) fn has_failed_too_often(&self, max_faults: u64) -> bool {
+        self.faults.len() as u64 >= max_faults || self.is_too_slow()
+    }
+
     /// Whether the policy exceeded its time limit often enough for a rollback. If only one leader saw these faults,
     /// more of them are needed, because that machine may be slow.
     fn is_too_slow(&self) -> bool {
@@ -526,7 +547,7 @@ impl SlotRow {
     pub(crate) fn policies(&self) -> impl Iterator<Item = Digest> {
         let scheduled = self.scheduled.and_then(|s| s.policy);
         let shadow = self.shadow.map(|s| s.policy);
-        [self.active, self.previous, self.builtin, scheduled, shadow].into_iter().flatten()
+        [self.active, self.previous, scheduled, shadow].into_iter().flatten()
     }
 }
 

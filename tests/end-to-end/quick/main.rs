@@ -48,6 +48,7 @@ mod owners;
 mod page;
 mod paid_once;
 mod policies;
+mod policy_faults;
 mod policy_previews;
 mod profile;
 mod quota;

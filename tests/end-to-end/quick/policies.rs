@@ -174,9 +174,9 @@ fn restart_uses_cached_code_but_rejects_changed_files() {
         files.sort();
         files
     };
-    // One file for each of the three active policies, and one for the builtin policy that can replace a failing one.
+    // One file for each of the three active policies.
     let files = compiled();
-    assert_eq!(files.len(), 4, "{files:?}");
+    assert_eq!(files.len(), 3, "{files:?}");
     for file in &files {
         let mut bytes = std::fs::read(file).unwrap();
         let middle = bytes.len() / 2;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use config::builtin;
 use kernel::base::format::format_utc;
 use kernel::policies::interface::{Fault, FaultKind, Slot};
 use kernel::policies::memory::handover::{Handover, Switch};
@@ -141,7 +142,7 @@ pub struct SlotView {
     /// The next change of the active policy; null if there is none.
     pub scheduled: Option<ScheduledView>,
     /// Deterministic faults within the last ten rounds. After `policy_limits.return_faults` of them, the cluster
-    /// reverts to the previous policy.
+    /// reverts to the previous policy if that is safe; see `stays_because` in `failures`.
     pub faults: Vec<SlotFault>,
     /// The latest fault of each policy and kind, oldest first. An operator's activation or rollback empties the list.
     #[serde(default)]
@@ -186,7 +187,7 @@ pub struct PolicyView {
     pub transport: Option<Cow<'static, str>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
     pub state: Cow<'static, str>,
-    /// Whether it is built into the binary; the cluster reverts to it as a last resort.
+    /// Whether its component is built into this release.
     pub builtin: bool,
     /// Whether each super has compiled and self-tested the policy.
     pub replicas: Vec<ReplicaView>,
@@ -297,11 +298,14 @@ pub struct FailureView {
     pub message: Option<String>,
     /// Whether the cluster has replaced the policy automatically for such faults, or is about to.
     pub replaced: bool,
+    /// Why no automatic rollback can replace the policy, whose faulty rounds then decide nothing. Null if one can, if the
+    /// policy is no longer active, and for a signing policy, which always stays.
+    pub stays_because: Option<String>,
 }
 
 impl FailureView {
     /// Describes a failure. The message comes from `rounds`.
-    pub fn of(slot: Slot, failure: &PolicyFailure, rounds: &[RoundRecord]) -> Self {
+    pub fn of(slot: Slot, failure: &PolicyFailure, state: &State, rounds: &[RoundRecord]) -> Self {
         let message = if slot == Slot::Signing {
             Some(
                 "a record was refused with `policy_fault`; `pingward policy stage signing --dry-run` shows the fault"
@@ -311,6 +315,9 @@ impl FailureView {
             stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
         };
 
+        let is_active = state.slot(slot).row.active == Some(failure.policy);
+        let may_stay = is_active && !failure.caused_rollback && slot != Slot::Signing;
+
         Self {
             digest: failure.policy.to_string(),
             name: non_empty(&failure.name),
@@ -319,6 +326,7 @@ impl FailureView {
             kind: failure.kind.map(|kind| kind.name().into()),
             message,
             replaced: failure.caused_rollback,
+            stays_because: state.rollback_obstacle(slot).filter(|_| may_stay).map(|obstacle| obstacle.to_string()),
         }
     }
 
@@ -327,32 +335,56 @@ impl FailureView {
         self.kind.as_deref().and_then(FaultKind::parse).is_none_or(FaultKind::is_deterministic)
     }
 
-    /// Which policy failed, when and why, in one line for messages.
+    /// Which policy failed, when and why, and what follows from it, in one line for messages.
     pub fn summary(&self, slot: Slot) -> String {
+        let mut summary = self.headline(slot);
+        if let Some(message) = &self.message {
+            summary += &format!(": {message}");
+        }
+        if let Some(obstacle) = &self.stays_because {
+            let effect = match slot {
+                Slot::Reward => "Its faulty rounds decide nothing and pay nobody",
+                Slot::Ban | Slot::Signing => "Its faulty rounds decide nothing",
+                Slot::Check => "Its faulty checks decide nothing",
+            };
+            summary += &format!("; it stays active, because {obstacle}. {effect}");
+        }
+        summary
+    }
+
+    /// The beginning of the summary, which does not depend on the stored rounds.
+    pub fn headline(&self, slot: Slot) -> String {
         let digits: String = self.digest.trim_start_matches("sha256:").chars().take(8).collect();
         let name = self.name.as_deref().unwrap_or("without a name");
         let round = self.round;
         let time = format_utc(self.time_ms);
         let replaced = if self.replaced { " and was replaced automatically" } else { "" };
         let kind = self.kind.as_ref().map(|kind| format!(", with a fault of the kind `{kind}`")).unwrap_or_default();
-        let message = self.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
 
-        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{kind}{message}")
+        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{kind}")
     }
 
     /// What an operator can do about it.
     pub fn hint(&self, slot: Slot) -> String {
         let limits = self.kind.as_deref().and_then(FaultKind::parse).into_iter().flat_map(FaultKind::limits);
         let raise: String = limits.map(|limit| format!("raise {limit}, ")).collect();
+        let stays = self.stays_because.is_some();
         let last = if self.replaced {
             "keep the active one".to_owned()
+        } else if stays {
+            "correct its input, such as a label".to_owned()
         } else {
             format!("run `pingward policy rollback {slot}`")
         };
+        let pay = if stays && slot == Slot::Reward {
+            " Then find the unpaid rounds with `pingward rounds`, and pay for them with `pingward compensate FILE`."
+        } else {
+            ""
+        };
 
         format!(
-            "`pingward policy list` shows the fault; {raise}correct the policy, or {last}. Any activation clears this \
-             report, also that of the active policy"
+            "`pingward policy list` shows the fault; {raise}correct the policy, or {last}.{pay} Any activation clears \
+             this report, also that of the active policy"
         )
     }
 }
@@ -416,7 +448,7 @@ impl SlotView {
             shadow: PolicyView::find(shadow, PolicyState::Shadow, state),
             scheduled: row.scheduled.map(|scheduled| ScheduledView::of(slot, scheduled, state)),
             faults: row.faults.iter().map(|round| SlotFault::of(slot, *round, rounds)).collect(),
-            failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, rounds)).collect(),
+            failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, state, rounds)).collect(),
             faults_total: row.faults_total,
             held: row.has_held_moves,
             memory: has_memories.then(|| state.memories(slot).into()),
@@ -454,7 +486,7 @@ impl PolicyView {
             rollback_handover: is_rollback_target.then(|| handover_by(Switch::Rollback).into()),
             transport: row.description.transport.map(|transport| transport.name().into()),
             state: place.name().into(),
-            builtin: slot.builtin == Some(*digest),
+            builtin: builtin::is_builtin(&row.description.name, &row.component),
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),

@@ -59,8 +59,7 @@ pub struct ShadowView {
     pub shadow: SumsView,
     /// The simulated policy's last fault; null if there was none.
     pub fault: Option<ShadowFault>,
-    /// The round in which the cluster would have reverted to another policy after repeated faults. The simulation stops
-    /// there.
+    /// The round in which the policy had enough faults for an automatic rollback. The simulation stops there.
     pub returned: Option<u64>,
     /// Whether this super missed rounds at the start of the simulation.
     pub late: bool,

@@ -230,10 +230,10 @@ pub const FAILING_MS: u64 = 15 * 60_000;
 /// The same after an automatic rollback. An operator should still see it on the next morning.
 pub const FAILING_ROLLBACK_MS: u64 = 24 * 3_600_000;
 /// The cluster reacts when a policy exceeds its time limit this many times in a row (wall-clock faults). If that
-/// happened on two leaders, the previous policy returns. A single leader may be a slow machine, so it transfers
+/// happened on two leaders, an automatic rollback is due. A single leader may be a slow machine, so it transfers
 /// leadership.
 pub const DEADLINE_FAULTS: u32 = 3;
-/// Wall-clock faults in a row after which the previous policy returns even if no other super has led meanwhile.
+/// Wall-clock faults in a row after which an automatic rollback is due, even if no other super has led meanwhile.
 pub const DEADLINE_FAULTS_ALONE: u32 = 10;
 /// Longest time until a refused follower retries.
 pub const REFUSED_WAIT_MS: u64 = 10 * 60 * 1_000;

@@ -328,29 +328,6 @@ impl State {
         Ok(Reply::Changed { count: u64::from(from != class) })
     }
 
-    fn set_builtin(
-        &mut self,
-        slot: Slot,
-        policy: Digest,
-        decision: Decision<'_>,
-        effects: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        if self.policies.get(&policy).is_none_or(|row| row.slot != slot) {
-            return Err(Rejection::UnknownPolicy);
-        }
-
-        let row = &mut self.slot_mut(slot).row;
-        let from = row.builtin.replace(policy);
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_unused(slot, &SlotRow { builtin: from, ..SlotRow::default() }, effects);
-
-        if from != Some(policy) {
-            let from = from.map_or_else(String::new, |digest| digest.to_string());
-            decision.log_change(ChangeSubject::Policy(slot, PolicyStep::Builtin), from, policy.to_string(), effects);
-        }
-        Ok(Reply::Done)
-    }
-
     fn store_file_policy(
         &mut self,
         slot: Slot,

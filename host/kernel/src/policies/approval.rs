@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{PolicyRow, ScheduledActivation, SlotRow};
+use super::PolicyRow;
 use crate::base::limits::{APPROVAL_MS, APPROVERS};
 use crate::operator::operate::Decision;
 use crate::policies::interface::Slot;
@@ -20,7 +20,7 @@ use crate::signed_requests::Proof;
 use crate::supers::permits::TrustedRole;
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind,
-    PolicyStep, Rejection, Reply, RoundId, RowWrite, State, is_name,
+    PolicyStep, Rejection, Reply, RowWrite, State, is_name,
 };
 
 pub mod changes;
@@ -381,27 +381,6 @@ impl State {
             self.close_request(request.number, effects);
         }
         Ok(Reply::Changed { count: 1 })
-    }
-
-    /// Stops a change that is due and lacks approvals, because the approvers have changed since it was scheduled. After an
-    /// automatic rollback the failed policy must end, so the slot then becomes neutral.
-    pub(crate) fn stop_unapproved(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
-        let Some(due) = self.slot(slot).row.scheduled.filter(|scheduled| scheduled.round <= next) else { return };
-        if due.policy.is_none_or(|policy| self.check_approved(&policy).is_ok()) {
-            return;
-        }
-
-        let row = &mut self.slot_mut(slot).row;
-        row.scheduled = if due.is_rollback { Some(ScheduledActivation { policy: None, ..due }) } else { None };
-        let instead = if due.is_rollback { None } else { row.active };
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-
-        effects.add_change(ChangeLogEntry {
-            reason: "it lacks approvals".into(),
-            ..self.cancellation(slot, due, instead)
-        });
-        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, effects);
-        self.reopen_file_edit(slot, due.policy);
     }
 }
 

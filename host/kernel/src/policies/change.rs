@@ -51,7 +51,7 @@ mod tests {
     use super::*;
     use crate::policies::interface::{FaultKind, Slot};
     use crate::transcripts::world::{SimulatedRound, World, policy};
-    use crate::{FeatureLevel, Operation, Outcome, RowWrite, SettingChange, Settings};
+    use crate::{Command, FeatureLevel, Operation, Outcome, RowWrite, SettingChange, Settings};
 
     fn lines(outcome: Outcome) -> Vec<ChangeLogEntry> {
         let line = |write| if let RowWrite::Change(line) = write { Some(line) } else { None };
@@ -61,6 +61,7 @@ mod tests {
     /// The kinds and policies of all lines, in a cluster that activates a policy, takes it back, and lets it fail.
     fn changes(level: FeatureLevel) -> Vec<(PolicyChangeKind, Digest, Digest)> {
         let mut world = World::at_level(level, Settings::default(), &["flat"]);
+        world.apply(Command::Join(world.join("A"))).reply.unwrap();
         world.settle(&SimulatedRound::default());
         world.stage("count", true);
 

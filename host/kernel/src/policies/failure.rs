@@ -41,6 +41,13 @@ impl SlotRow {
     pub fn failures(&self) -> &[PolicyFailure] {
         self.failures.as_deref().unwrap_or_default()
     }
+
+    /// Notes that the active policy stays, although its faults had scheduled a rollback.
+    pub(super) fn note_cancelled_rollback(&mut self) {
+        for failure in self.failures.iter_mut().flatten().filter(|failure| Some(failure.policy) == self.active) {
+            failure.caused_rollback = false;
+        }
+    }
 }
 
 impl State {
@@ -63,7 +70,7 @@ impl State {
 
         let row = &mut self.slot_mut(slot).row;
         let failures = row.failures.get_or_insert_default();
-        // The list stays short: without an operator, only the previous and the built-in policy can become active.
+        // The list stays short: without an operator, only an automatic rollback changes the policy.
         let earlier = failures.iter().position(|failure| failure.policy == policy && failure.kind == kind);
         let earlier = earlier.map(|at| failures.remove(at));
         let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
@@ -113,10 +120,17 @@ impl State {
 mod tests {
     use super::*;
     use crate::transcripts::world::{SimulatedRound, World, policy};
-    use crate::{FeatureLevel, Operation, Settings};
+    use crate::{Command, FeatureLevel, Operation, Settings};
 
+    /// `row:3,5` decides from round 3 on, and `strikes` is the previous policy.
     fn world(interval_ms: u64) -> World {
-        World::create(Settings { interval_ms, ..Settings::default() }, &["row:3,5"])
+        let mut world = World::create(Settings { interval_ms, ..Settings::default() }, &["strikes"]);
+        world.apply(Command::Join(world.join("A"))).reply.unwrap();
+        world.stage("row:3,5", true);
+        settle(&mut world, 1, None);
+        world.operate("", Operation::Activate { slot: Slot::Ban, policy: policy("row:3,5"), round: None });
+        settle(&mut world, 1, None);
+        world
     }
 
     fn settle(world: &mut World, rounds: usize, ban_fault: Option<FaultKind>) {
@@ -146,7 +160,7 @@ mod tests {
         settle(&mut world, 23, None);
         assert_ne!(world.state.slot(Slot::Ban).row.active, Some(policy("row:3,5")));
         let failure = world.state.recent_failure(Slot::Ban).unwrap();
-        assert_eq!((failure.policy, failure.round, failure.caused_rollback), (policy("row:3,5"), RoundId(4), true));
+        assert_eq!((failure.policy, failure.round, failure.caused_rollback), (policy("row:3,5"), RoundId(6), true));
 
         settle(&mut world, 1, None);
         assert!(!world.state.is_failing(Slot::Ban));
@@ -161,10 +175,7 @@ mod tests {
 
     #[test]
     fn a_fault_of_the_active_policy_comes_before_an_earlier_rollback() {
-        let mut world = World::create(Settings::default(), &["strikes"]);
-        world.stage("row:3,5", true);
-        world.operate("", Operation::Activate { slot: Slot::Ban, policy: policy("row:3,5"), round: None });
-        settle(&mut world, 2, None);
+        let mut world = world(10_000);
         settle(&mut world, 4, Some(FaultKind::Trap));
         settle(&mut world, 2, None);
 

@@ -36,15 +36,19 @@ impl SlotRow {
 
     /// How a scheduled policy of this slot becomes active.
     pub fn switch_of(&self, scheduled: ScheduledActivation) -> Switch {
-        let is_requested = |last: &LastRollback| {
-            scheduled.policy == Some(last.to)
-                && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
-        };
-        if scheduled.is_rollback || self.last_rollback.as_ref().is_some_and(is_requested) {
+        if scheduled.is_rollback || self.is_requested_rollback(scheduled) {
             Switch::Rollback
         } else {
             Switch::Activation
         }
+    }
+
+    /// Whether an operator has asked for this scheduled change with a rollback.
+    pub(super) fn is_requested_rollback(&self, scheduled: ScheduledActivation) -> bool {
+        self.last_rollback.as_ref().is_some_and(|last| {
+            scheduled.policy == Some(last.to)
+                && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
+        })
     }
 
     /// The policy that a rollback activates: the previous one, unless it was rolled back itself.

@@ -1,15 +1,41 @@
 //! Replaces the active policy.
 
 use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 
 use super::memory::schema::MemorySchema;
-use super::{IncomingMemory, ScheduledActivation, Switch};
+use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};
 use crate::policies::interface::Slot;
 use crate::settlement::guardrails;
-use crate::{ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, State};
+use crate::{ChangeLogEntry, ClusterEvent, Effects, Feature, PolicyEventKind, RoundId, RowWrite, State};
 
 impl State {
+    /// Cancels a change that is due, but no longer allowed. The approvers may have changed since it was scheduled, or
+    /// an automatic rollback may have got an obstacle.
+    pub(crate) fn cancel_forbidden_change(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
+        let Some(due) = self.slot(slot).row.scheduled.filter(|scheduled| scheduled.round <= next) else { return };
+        let reason = if due.policy.is_some_and(|policy| self.check_approved(&policy).is_err()) {
+            "it lacks approvals".into()
+        } else if let Some(obstacle) = self.obstacle_when_due(slot, due) {
+            obstacle.to_string()
+        } else {
+            return;
+        };
+
+        let becomes_neutral = due.is_rollback && !self.has(Feature::SafeDefaults);
+        let row = &mut self.slot_mut(slot).row;
+        row.scheduled = becomes_neutral.then_some(ScheduledActivation { policy: None, ..due });
+        if due.is_rollback && !becomes_neutral {
+            row.note_cancelled_rollback();
+        }
+        let instead = row.target();
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+
+        effects.add_change(ChangeLogEntry { reason, ..self.cancellation(slot, due, instead) });
+        self.note_unused(slot, &SlotRow { scheduled: Some(due), ..SlotRow::default() }, effects);
+        self.reopen_file_edit(slot, due.policy);
+    }
+
     /// Activates the scheduled policy if it is due. `next`: the round after the last settled one.
     pub(crate) fn activate_scheduled(&mut self, slot: Slot, next: RoundId, effects: &mut Effects) {
         let Some(scheduled) = self.slot(slot).row.scheduled.filter(|s| s.round <= next) else { return };
@@ -84,8 +110,10 @@ impl State {
         // A policy that has failed must not return through the next rollback.
         if scheduled.is_rollback {
             row.previous = None;
+            row.has_decided = row.previous_has_decided.take();
         } else if row.active != scheduled.policy {
             row.previous = row.active;
+            row.previous_has_decided = row.has_decided.take();
         }
         if !scheduled.is_rollback {
             row.failures = None;

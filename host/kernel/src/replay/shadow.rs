@@ -66,8 +66,7 @@ pub struct Tally {
     pub members: BTreeMap<NodeId, MemberDifference>,
     /// The last fault of the shadowed policy, and its round.
     pub fault: Option<(RoundId, Fault)>,
-    /// The round with the fault after which the cluster would have scheduled a rollback. The shadow ends with that
-    /// round.
+    /// The round in which the policy had enough faults for an automatic rollback. The shadow ends with that round.
     pub rollback_round: Option<RoundId>,
 }
 
@@ -351,7 +350,7 @@ impl Shadow {
         let real_round = SettledRound::of(outcome, order)?;
         let simulated_round = SettledRound::of(&simulated_outcome, &queue)?;
         let difference = self.compare(&real_round, &simulated_round);
-        if self.policy.is_some_and(|policy| self.simulated.rolls_back(self.slot, policy)) {
+        if self.policy.is_some_and(|policy| self.simulated.has_failed_too_often(self.slot, policy)) {
             self.tally.rollback_round = Some(difference.round);
         }
         Some((difference, simulated_outcome))

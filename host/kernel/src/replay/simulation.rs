@@ -88,10 +88,11 @@ impl State {
         if serves_ban { Standing::Banned } else { moved.to }
     }
 
-    /// Whether the cluster replaces the policy, because it has failed too often.
-    pub(crate) fn rolls_back(&self, slot: Slot, policy: Digest) -> bool {
+    /// Whether the policy has enough faults for an automatic rollback, even if an obstacle keeps it active.
+    pub(crate) fn has_failed_too_often(&self, slot: Slot, policy: Digest) -> bool {
         let row = &self.slot(slot).row;
-        row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback)
+        let is_replaced = row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback);
+        is_replaced || row.has_failed_too_often(self.meta.settings.return_faults)
     }
 
     /// Adds to a real report what supers would have seen of the members whose simulated standing differs.

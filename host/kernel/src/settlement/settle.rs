@@ -245,6 +245,9 @@ impl State {
         self.note_pay(record);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, settle.round, part.fault.as_ref(), effects);
+            if part.fault.is_none() && record.counts != (0, 0, 0) {
+                self.note_decided_round(part.slot, effects);
+            }
         }
         self.drop_stale_policies(settle.round, effects);
     }
@@ -274,7 +277,7 @@ impl State {
     /// Activates the policies and settings that are due from the round `next`.
     fn activate_scheduled_changes(&mut self, next: RoundId, effects: &mut Effects) {
         for slot in Slot::ALL {
-            self.stop_unapproved(slot, next, effects);
+            self.cancel_forbidden_change(slot, next, effects);
             self.activate_scheduled(slot, next, effects);
         }
         self.activate_scheduled_settings(next, effects);

@@ -85,6 +85,8 @@ fn the_encoding_of_rows_does_not_change() {
         only_saved: None,
         present: None,
         saved: None,
+        has_decided: None,
+        previous_has_decided: None,
     };
 
     let moved = Move {

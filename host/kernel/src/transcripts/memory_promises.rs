@@ -13,11 +13,14 @@ use crate::policies::memory::layout::Layout;
 use crate::policies::{MemoryPlace, Switch};
 use crate::supers::restore::report::Subject;
 use crate::testing::{self, PolicyUpload};
-use crate::{AuthMethod, Command, Operate, Operation, Settings};
+use crate::{AuthMethod, Command, FeatureLevel, Operate, Operation, Settings};
 
 const MEMBERS: [&str; 2] = ["A", "B"];
 
-/// The first policy of each list is the built-in one. No policy ever excludes a member.
+/// The last level at which one cause can lead to several automatic rollbacks in a row.
+const WITH_LAST_RESORT: FeatureLevel = FeatureLevel(14);
+
+/// The first policy of each list is the last resort at that level. No policy ever excludes a member.
 const CREDITS: [&str; 6] = ["flat:0", "credit:7", "credit:5", "credit2:7", "credit2b:9", "credit3:7"];
 const REWARDS: [&str; 8] = ["tally", "flat", "count:1", "count:2", "count2", "credit:99", "credit2:99", "credit2b:99"];
 const BANS: [&str; 7] = [
@@ -60,10 +63,12 @@ struct Run {
 }
 
 impl Run {
-    fn new(slot: Slot, policies: &'static [&'static str], seed: u64) -> Self {
-        let mut world = World::create(Settings::default(), &[policies[0]]);
+    fn new(level: FeatureLevel, slot: Slot, policies: &'static [&'static str], seed: u64) -> Self {
+        let mut world = World::at_level(level, Settings::default(), &[policies[0]]);
         let policy = PolicyUpload::native(policies[0]).digest();
-        world.operate("", Operation::SetBuiltin { slot, policy }).reply.unwrap();
+        if level == WITH_LAST_RESORT {
+            world.operate("", Operation::SetBuiltin { slot, policy }).reply.unwrap();
+        }
         for name in MEMBERS {
             world.apply(Command::Join(world.join(name))).reply.unwrap();
         }
@@ -85,7 +90,7 @@ impl Run {
             3 => self.edit_file(&next),
             // The slot may have no policy to return to.
             4 => drop(self.world.operate("", Operation::Rollback(self.slot))),
-            // A lasting cause also hits the policies that return, down to the neutral slot.
+            // A lasting cause also hits the policies that return.
             5 | 6 => {
                 for _ in 0..4 * (1 + self.random.below(3)) {
                     self.settle(Some(FaultKind::Trap));
@@ -262,7 +267,7 @@ impl Run {
 fn versions_that_add_to_each_other_pay_no_answer_twice_unless_a_restore_says_so() {
     let mut cases = BTreeSet::new();
     for seed in 0..seeds(12, 100, 1_000) {
-        let mut run = Run::new(Slot::Reward, &CREDITS, seed);
+        let mut run = Run::new(FeatureLevel::NEWEST, Slot::Reward, &CREDITS, seed);
         let mut was_paid = false;
         for _ in 0..40 {
             run.step();
@@ -282,10 +287,13 @@ fn versions_that_add_to_each_other_pay_no_answer_twice_unless_a_restore_says_so(
 
 #[test]
 fn no_automatic_step_deletes_a_counted_answer() {
-    for (slot, policies) in [(Slot::Reward, &REWARDS[..]), (Slot::Ban, &BANS[..])] {
+    let slots = [(Slot::Reward, &REWARDS[..]), (Slot::Ban, &BANS[..])];
+    for (level, (slot, policies)) in
+        [WITH_LAST_RESORT, FeatureLevel::NEWEST].into_iter().flat_map(|level| slots.map(|it| (level, it)))
+    {
         let mut cases = BTreeSet::new();
         for seed in 0..seeds(8, 100, 1_000) {
-            let mut run = Run::new(slot, policies, seed);
+            let mut run = Run::new(level, slot, policies, seed);
             for step in 0..60 {
                 run.step();
                 // A restore must leave room for the rollbacks that follow it.
@@ -295,9 +303,7 @@ fn no_automatic_step_deletes_a_counted_answer() {
             }
             cases.append(&mut run.cases);
         }
-        assert!(
-            cases.contains("a neutral slot") && cases.contains("more than three saved memories"),
-            "{slot}: {cases:?}"
-        );
+        assert_eq!(cases.contains("a neutral slot"), level == WITH_LAST_RESORT, "{slot}: {cases:?}");
+        assert!(cases.contains("more than three saved memories") || level != WITH_LAST_RESORT, "{slot}: {cases:?}");
     }
 }

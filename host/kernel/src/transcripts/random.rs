@@ -39,9 +39,9 @@ const POLICIES: [&str; 12] = [
 
 /// The test is meaningful only if its commands cause each of these [`cases`].
 const COMMON_CASES: &str = "settled, stale, joined, full, outdated, excluded, readmitted, claimed, overclaim, expired, \
-    fault, returned, held, active, ask, closed, forgotten, paid out";
+    fault, held, active, ask, closed, forgotten, paid out";
 /// Only a long run is sure to cause these.
-const RARE_CASES: &str = "slow down, banned, stale sequence, deferred, lifted, closed before";
+const RARE_CASES: &str = "slow down, banned, stale sequence, deferred, lifted, closed before, returned";
 
 fn commands() -> u32 {
     seeds(2_000, 50_000, 50_000)

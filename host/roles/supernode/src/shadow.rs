@@ -177,7 +177,7 @@ impl ShadowRunner {
 
     /// Processes new log entries for a limited time. Returns whether some are left.
     fn process_log(&self, running: &mut RunningShadow, last: LogIndex) -> Result<bool, StoreError> {
-        // After repeated faults the cluster would have replaced the policy, so the shadow has ended.
+        // The shadow has ended, because its policy failed too often.
         if running.shadow.tally().rollback_round.is_some() {
             return Ok(false);
         }

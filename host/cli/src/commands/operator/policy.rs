@@ -444,6 +444,7 @@ ban: staged policy cc: approved by alice, bob
             kind: Some("fuel".into()),
             message: Some("it never ends".into()),
             replaced: true,
+            stays_because: None,
         }];
 
         let text = list_text(&answer);

@@ -228,10 +228,9 @@ fn earlier_failures(policies: &PoliciesView, alerts: &[Alert]) -> Vec<Finding> {
     for slot in Slot::ALL {
         let failures = policies.slots.get(slot).failures.iter();
         for failure in failures.filter(|failure| failure.replaced || failure.is_deterministic()) {
-            // An alert has the same summary, without the fault's message.
-            let summary = failure.summary(slot);
-            if !alerts.iter().any(|alert| summary.starts_with(&alert.summary)) {
-                findings.push(Finding::warning("policy", summary, failure.hint(slot)));
+            let headline = failure.headline(slot);
+            if !alerts.iter().any(|alert| alert.summary.starts_with(&headline)) {
+                findings.push(Finding::warning("policy", failure.summary(slot), failure.hint(slot)));
             }
         }
     }

@@ -206,7 +206,7 @@ pub enum Operation {
     /// Cancels the scheduled activation, or else reactivates the previous policy.
     #[n(9)]
     Rollback(#[n(0)] Slot),
-    /// Marks a staged policy as the slot's builtin: the last fallback of an automatic rollback.
+    /// Marks a staged policy as the slot's last resort after faults. Only supers before feature level 15 send this.
     #[n(10)]
     SetBuiltin {
         #[n(0)]

@@ -237,13 +237,16 @@ fn a_pending_edit_ends_with_a_command_or_when_it_is_withdrawn() {
 #[test]
 fn an_edit_outlasts_an_automatic_return_that_cancels_its_activation() {
     let mut group = Group::new(1);
+    group.world.apply_quickly(Command::Join(group.world.join("A"))).reply.unwrap();
+    group.settle(2, None);
+    group.edit(0, 3);
     let notice = SettingChange { key: "guardrails.notice_rounds".into(), value: "50".into() };
     group.operate(AuthMethod::Socket, Operation::ChangeSettings(vec![notice])).unwrap();
     group.settle(2, None);
 
     group.edit(0, 2);
     group.settle(4, Some(FaultKind::Trap));
-    assert_eq!(group.world.state.slot(Slot::Reward).row.target(), None);
+    assert_eq!(group.world.state.slot(Slot::Reward).row.target(), Some(group.policy(1).digest()));
 
     group.edit(0, 2);
     assert_eq!(group.outcome(), (2, vec![]));

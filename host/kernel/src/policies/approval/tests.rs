@@ -1,11 +1,13 @@
 use super::changes::Void;
 use super::*;
+use crate::RoundId;
 use crate::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::members::admission::Terms;
 use crate::operator::config_file::FileReading;
 use crate::points::amounts::{Basis, Decimals, Price};
 use crate::points::payout::tests::{close_with, previewed, rate, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
+use crate::policies::RollbackObstacle;
 use crate::policies::interface::FaultKind;
 use crate::signed_requests::tests::{id, payload, sign, signed};
 use crate::transcripts::world::{SimulatedRound, World, policy};
@@ -72,9 +74,8 @@ fn no_rollback_leads_to_an_unapproved_policy() {
     world.operate("", activation("all:1")).reply.unwrap();
     world.active_after(2, None);
     assert!(lacks_signatures(world.operate("", Operation::Rollback(Slot::Reward)).reply));
-    world.stage("all:2", true).reply.unwrap();
-    world.operate("", Operation::SetBuiltin { slot: Slot::Reward, policy: policy("all:2") }).reply.unwrap();
-    assert_eq!(world.active_after(5, Some(FaultKind::Trap)), None);
+    assert_eq!(world.active_after(5, Some(FaultKind::Trap)), Some(policy("all:1")));
+    assert_eq!(world.state.rollback_obstacle(Slot::Reward), Some(RollbackObstacle::Unapproved));
 }
 
 #[test]

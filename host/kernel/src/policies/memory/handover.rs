@@ -18,8 +18,8 @@ mod words;
 
 /// Most memories that stay saved after an activation, beside the strikes of a replaced policy that stores nothing else.
 pub const KEPT_MEMORIES: usize = 3;
-/// Most saved memories of a slot. Three rollbacks can follow an activation: to the previous policy, to the built-in one,
-/// and to the neutral slot. Each saves at most one memory, and the first takes such strikes back.
+/// Most saved memories of a slot. Below feature level 15, three rollbacks can follow an activation: to the previous policy,
+/// to the built-in one, and to the neutral slot. Each saves at most one memory, and the first takes such strikes back.
 pub const MAX_MEMORIES: usize = KEPT_MEMORIES + 3;
 
 crate::named_enum! {
@@ -131,6 +131,18 @@ impl Handover {
         match self.taken.as_ref()?.0 {
             Source::Present => self.before.present.as_ref()?.age_ms,
             Source::Saved(at) => self.before.saved.get(at)?.age_ms,
+        }
+    }
+
+    /// Whether the previous policy would get its whole memory, with every round that was decided. Only a policy knows what
+    /// its bytes mean, so an older memory of any schema may show something as unpaid that was paid since.
+    /// `has_decided`: whether the active policy has decided a round.
+    pub(in crate::policies) fn is_current(&self, has_decided: bool) -> bool {
+        match &self.taken {
+            _ if self.incoming_memory().is_none() => true,
+            Some((_, fit)) if fit.kind != FitKind::Shares => false,
+            Some((Source::Present, _)) => true,
+            Some((Source::Saved(_), _)) | None => !has_decided,
         }
     }
 

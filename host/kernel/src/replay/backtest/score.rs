@@ -210,7 +210,7 @@ pub struct Score {
     pub faults: u64,
     /// The last of them, with its round and slot.
     pub last_fault: Option<(RoundId, Slot, Fault)>,
-    /// The round after which the cluster would have rolled the policy back. The run ends there.
+    /// The round in which the policy had enough faults for an automatic rollback. The run ends there.
     pub rollback_round: Option<RoundId>,
     /// The course over time.
     pub samples: Vec<Sample>,

@@ -140,7 +140,7 @@ impl TraceCluster {
         let outcome = self.state.simulate_round(next, rules, decide);
         score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
 
-        if self.policies.iter().any(|(slot, policy)| self.state.rolls_back(*slot, *policy)) {
+        if self.policies.iter().any(|(slot, policy)| self.state.has_failed_too_often(*slot, *policy)) {
             score.rollback_round = Some(round);
         }
         if rules.accepts && outcome.events.iter().any(|event| matches!(event, ClusterEvent::AskOperator { .. })) {

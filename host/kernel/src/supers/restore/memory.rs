@@ -212,6 +212,8 @@ impl State {
         }
 
         state.memory.row_bytes = layouts.present.as_ref().map_or(0, |present| present.layout.bytes() as usize);
+        // These memories have seen rounds of which the slot knows nothing, so the previous policy's one may be old.
+        state.row.previous_has_decided = None;
         state.row.only_saved = None;
         state.row.present.clone_from(&layouts.present);
         state.row.saved = if layouts.saved.is_empty() { None } else { Some(layouts.saved.clone()) };

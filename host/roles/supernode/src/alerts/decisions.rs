@@ -112,7 +112,7 @@ pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<Unready
 pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
     let failing = |slot| FailingPolicy {
         slot,
-        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, &[])),
+        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, state, &[])),
         limit: state.slot(slot).row.limiting_setting.clone(),
     };
     Slot::ALL.into_iter().filter(|slot| state.is_failing(*slot)).map(failing).collect()
@@ -145,12 +145,15 @@ pub struct StoppedPay {
     members: usize,
     /// The name of the active reward policy.
     policy: Option<String>,
+    /// Whether its last call failed.
+    has_fault: bool,
 }
 
 pub(super) fn stopped_pay(state: &State) -> Option<StoppedPay> {
     let (rounds, members) = state.stopped_pay()?;
     let policy = state.active(Slot::Reward).map(|(_, row)| row.description.name.clone());
-    Some(StoppedPay { rounds, members, policy })
+    let has_fault = state.slot(Slot::Reward).row.faults_in_a_row.is_some();
+    Some(StoppedPay { rounds, members, policy, has_fault })
 }
 
 impl StoppedPay {
@@ -163,8 +166,13 @@ impl StoppedPay {
         let nodes = pluralize(&self.members, "node is", "nodes are");
         let summary = format!("no points were paid for {rounds} rounds, although {nodes} up; {cause}");
 
-        let hint = "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward \
-                    policy rollback reward`. If the pause is intended, run `pingward policy accept reward`";
+        // After faults, a rollback may pay credit again, and only the other alert knows that.
+        let hint = if self.has_fault {
+            "the policy fails; follow the hint of the alert `policy_failing`"
+        } else {
+            "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward \
+             policy rollback reward`. If the pause is intended, run `pingward policy accept reward`"
+        };
         AlertCode::PayStopped.alert(summary, hint)
     }
 }
@@ -294,6 +302,14 @@ mod tests {
         state.slots[0].row.faults_in_a_row = Some(1);
         let codes: Vec<_> = alerts(&state).into_iter().map(|alert| alert.code).collect();
         assert_eq!(codes, ["policy_failing"]);
+    }
+
+    #[test]
+    fn stopped_pay_advises_no_rollback_while_the_policy_fails() {
+        for has_fault in [true, false] {
+            let alert = StoppedPay { rounds: 6, members: 1, policy: None, has_fault }.alert();
+            assert_eq!(alert.hint.contains("rollback"), !has_fault, "{alert:?}");
+        }
     }
 
     #[test]

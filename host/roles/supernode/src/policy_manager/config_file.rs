@@ -5,11 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
-use std::sync::Arc;
 use std::time::Instant;
 
 use api::text::{set_command, stage_command};
-use config::{Component, Config, PolicySource, builtin};
+use config::{Component, Config, PolicySource};
 use kernel::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
 use kernel::policies::interface::Slot;
 use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, State};
@@ -18,7 +17,6 @@ use server::NotLoaded;
 use tokio_util::sync::CancellationToken;
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
-use super::staging::digest_of;
 use super::{PolicyError, PolicyManager, ProposalResult, describe_rejection, ignore_retryable};
 
 /// The config file as this process has last loaded it.
@@ -143,16 +141,6 @@ impl PolicyManager {
 
         self.inner.group.linearizable().await?;
         let settings = self.apply_edits().await?;
-
-        for slot in Slot::ALL {
-            match self.stage_last_resort(slot).await {
-                Err(error @ PolicyError::Rejected { .. }) => {
-                    tracing::warn!(slot = slot.name(), %error, "cannot stage the builtin policy");
-                }
-                result => result?,
-            }
-        }
-
         Ok(ReloadResult { slots: self.compare_file(), settings })
     }
 
@@ -289,29 +277,6 @@ impl PolicyManager {
             let result = |policy: &FilePolicy| policy.result.clone().or_else(|| policy.change.as_ref()?.ending(state));
             policies.iter().filter_map(|(slot, policy)| Some((*slot, result(policy)?))).collect()
         })
-    }
-
-    /// Stages the slot's builtin policy with its default config, unless the slot has a last resort. An automatic rollback
-    /// ends with this policy, so its config must not come from the config file, which may be the cause of the faults. An
-    /// upgrade keeps the earlier version, because a new one would lack its approvals.
-    async fn stage_last_resort(&self, slot: Slot) -> Result<(), PolicyError> {
-        let is_missing = self.inner.group.read(|state| state.slot(slot).row.builtin.is_none());
-        let Some(builtin) = builtin::for_slot(slot).filter(|_| is_missing) else { return Ok(()) };
-
-        let policy = digest_of(builtin.component, builtin.config);
-        if !self.inner.group.read(|state| state.policies.contains_key(&policy))
-            && let Err(findings) =
-                self.stage_candidate(slot, Arc::from(builtin.component), builtin.config, AuthMethod::File, None).await?
-        {
-            tracing::warn!(
-                slot = slot.name(),
-                ?findings,
-                "the builtin policy fails admission with the current settings"
-            );
-            return Ok(());
-        }
-
-        self.operate(AuthMethod::File, "builtin", Operation::SetBuiltin { slot, policy }).await.map(drop)
     }
 }
 

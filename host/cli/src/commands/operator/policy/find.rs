@@ -83,7 +83,7 @@ struct NameSearch<'a> {
     name: &'a str,
     /// The cluster's policies of this name.
     policies: &'a Matches,
-    /// Supers stage these policies on their own, for automatic rollbacks. No person has asked for them.
+    /// Supers of earlier releases staged these policies on their own. No person has asked for them.
     last_resorts: BTreeSet<String>,
 }
 

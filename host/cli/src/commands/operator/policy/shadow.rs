@@ -116,10 +116,7 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
         text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
     }
     if let Some(round) = shadow.returned {
-        text.push_str(&format!(
-            "the shadow failed too often: the cluster would have returned to the previous policy in round {round}; \
-             the comparison ends there\n"
-        ));
+        text.push_str(&format!("the shadow failed too often; the comparison ends with round {round}\n"));
     }
     if shadow.late {
         text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");

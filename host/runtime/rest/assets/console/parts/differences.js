@@ -43,7 +43,7 @@ export function Differences({ report, showNode = nodeName }) {
     ${
       fault &&
       html`<${Notice} tone="bad" title="It failed in round ${fault.round}: ${fault.kind}" quote=${fault.message}
-      hint=${report.returned && `The cluster would have replaced it in round ${report.returned}.`} />`
+      hint=${report.returned && `It failed too often, so the comparison ends with round ${report.returned}.`} />`
     }
     ${report.late && html`<p class="muted">This super missed the first rounds of the simulation.</p>`}
     <${Table} rows=${members.slice(0, limit)} columns=${columns} />

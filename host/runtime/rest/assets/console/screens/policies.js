@@ -28,7 +28,10 @@ const FAILURE_COLUMNS = {
   Policy: (failure) => html`${failure.name} ${code(short(failure.digest))}`,
   When: (failure) => `${time(failure.time_ms)}, round ${failure.round}`,
   Why: (failure) => [failure.kind, failure.message].filter(Boolean).join(": "),
-  Result: (failure) => (failure.replaced ? "replaced automatically" : "not replaced"),
+  Result: (failure) => {
+    if (failure.stays_because) return `stays active, because ${failure.stays_because}; its faulty rounds decide nothing`;
+    return failure.replaced ? "replaced automatically" : "not replaced";
+  },
 };
 
 const readiness = (replicas) =>
@@ -83,7 +86,7 @@ const SigningDecisions = () => html`<${Refusals} summary=${useResource("v1/recor
 function Slot({ slot, view, status, query }) {
   const { active, scheduled, previous } = view;
   const activateButton = (policy) =>
-    isApproved(policy) && actionButton(activate(slot, policy), policy.builtin || !active ? "" : "primary");
+    isApproved(policy) && actionButton(activate(slot, policy), active ? "primary" : "");
   // A rollback undoes one step: while a change is only scheduled, it cancels that change.
   const cancels = scheduled && (scheduled.cancellable || !previous || view.rolled_back);
   const previousAction =
@@ -91,9 +94,8 @@ function Slot({ slot, view, status, query }) {
   const hasDecided = active || previous;
   const cause = scheduled?.returned ? ", because the active policy failed too often" : "";
   const isReplaced = ({ digest }) => view.failures.some((failure) => failure.replaced && failure.digest === digest);
-  const stateOf = (policy) => (isReplaced(policy) ? "failed" : policy.builtin ? "built in" : "staged");
+  const stateOf = (policy) => (isReplaced(policy) ? "failed" : "staged");
   const candidate = (policy) => html`<${Policy} key=${policy.digest} slot=${slot} policy=${policy} state=${stateOf(policy)}
-    note=${policy.builtin && `The cluster returns to this policy as a last resort${isApproved(policy) ? "" : ", if it is approved"}.`}
     actions=${[decidesRounds(slot) && actionButton(shadow(slot, policy)), activateButton(policy)]} />`;
   const faults = html`<${Card} title="Faults">
     <${Table} rows=${view.faults} columns=${FAULT_COLUMNS} none="No fault in the last 10 rounds." />
@@ -122,7 +124,7 @@ function Slot({ slot, view, status, query }) {
       html`<${Policy} slot=${slot} policy=${view.shadow} state="shadow"
       actions=${[actionButton(shadow(slot)), activateButton(view.shadow)]}><${ShadowReport} slot=${slot} /><//>`
     }
-    ${view.staged.toSorted((a, b) => a.builtin - b.builtin).map(candidate)}
+    ${view.staged.map(candidate)}
     ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
       ${(active || view.faults_total > 0) && faults}
@@ -136,7 +138,7 @@ function SlotLink({ slot, view, isCurrent }) {
     failed: view.faults.length + view.failures.length,
     scheduled: view.scheduled,
     shadow: view.shadow,
-    staged: view.staged.some((policy) => !policy.builtin),
+    staged: view.staged.length,
   };
   return html`<a class="stat" href="#/policies/${slot}" aria-current=${isCurrent && "page"}>
     <div class="actions"><b>${capitalize(slot)}</b>${Object.keys(states)

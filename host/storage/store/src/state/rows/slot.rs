@@ -82,6 +82,8 @@ mod tests {
             only_saved: None,
             present: None,
             saved: None,
+            has_decided: None,
+            previous_has_decided: None,
         }
     }
 

@@ -155,10 +155,7 @@ impl Report {
             ));
         }
         if is_new && let Some(round) = score.rollback_round {
-            notes.push(format!(
-                "the cluster would have rolled {label} back; its figures end with round {}",
-                self.round(round)
-            ));
+            notes.push(format!("{label} failed too often; its figures end with round {}", self.round(round)));
         }
 
         let MemberScore { unseen_ms, unseen_suspended_ms, .. } = score.total();
