@@ -25,6 +25,7 @@ mod lone_follower;
 mod long;
 mod manual;
 mod mirrors;
+mod old_disks;
 mod outage_messages;
 mod payouts;
 mod policies;

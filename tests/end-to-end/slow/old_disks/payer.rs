@@ -1,0 +1,167 @@
+//! A payer that writes down each payout, and does what a refusal or a report says. It never asks the cluster what it has paid.
+
+use std::collections::BTreeMap;
+
+use api::problem::Code;
+use api::view::{PayoutAnswer, PayoutView};
+use cluster::kit::{Site, get, run_with_leader};
+
+/// No refusal needs more attempts to be overcome.
+const ATTEMPTS: usize = 3;
+
+/// A line of the books.
+#[derive(Clone)]
+struct Entry {
+    name: String,
+    /// Its cut-off, or else its time.
+    end_ms: u64,
+}
+
+impl Entry {
+    fn of(payout: &PayoutView) -> Self {
+        Self { name: payout.name.clone(), end_ms: payout.terms.until_ms.unwrap_or(payout.time_ms) }
+    }
+}
+
+pub struct Payer {
+    site: Site,
+    /// If false, `--after` is whatever the cluster lists last.
+    keeps_books: bool,
+    books: Vec<Entry>,
+    /// The points for which each address has got money.
+    pub sent: BTreeMap<String, i64>,
+    has_closed_again: bool,
+    names_used: u32,
+}
+
+/// The payouts of a cluster, the oldest first.
+pub fn list_payouts(site: &Site) -> Vec<PayoutView> {
+    let mut all: Vec<PayoutView> =
+        serde_json::from_value(get(&site.api, "/v1/payouts?limit=1000")["payouts"].take()).unwrap();
+    all.sort_by_key(|payout| payout.number);
+    all
+}
+
+/// Fails unless a text has the words that the caller is about to follow.
+#[track_caller]
+pub fn assert_says(text: &str, words: &str) {
+    assert!(text.split_whitespace().collect::<Vec<_>>().join(" ").contains(words), "no `{words}` in:\n{text}");
+}
+
+impl Payer {
+    pub const fn new(site: Site, keeps_books: bool) -> Self {
+        Self { site, keeps_books, books: Vec::new(), sent: BTreeMap::new(), has_closed_again: false, names_used: 0 }
+    }
+
+    pub fn pay(&mut self) {
+        let payout = self.close_next(&["--rate", "1", "--decimals", "0"]);
+        self.send(&payout);
+    }
+
+    pub fn close_and_forget(&mut self) {
+        self.close_next(&[]);
+    }
+
+    /// The last payout of the books, if the cluster says that it may have lost it.
+    pub fn lost_payout(&self) -> Option<&str> {
+        let last = &self.books.last()?.name;
+        let refusal = self.try_close("preview", last, &["--dry-run"]).err()?;
+        if !refusal.contains(Code::AfterUnknown.row().code) {
+            return None;
+        }
+        assert_says(&refusal, "restore a backup that has this payout");
+        Some(last)
+    }
+
+    pub fn read_report(&mut self, report: &str) {
+        if !self.has_closed_again || !report.contains("merged") {
+            return;
+        }
+        assert_says(
+            report,
+            "close one more payout with `--until` the cut-off or time of your last one, and send nothing",
+        );
+
+        // The preview brings the books up to date first.
+        let name = self.new_name();
+        self.close(&name, self.books.len(), &["--dry-run"]);
+        let end_ms = self.books.last().unwrap().end_ms;
+        self.close(&name, self.books.len(), &["--until", &end_ms.to_string()]);
+        self.books.push(Entry { name, end_ms });
+    }
+
+    fn new_name(&mut self) -> String {
+        self.names_used += 1;
+        format!("payout-{}", self.names_used)
+    }
+
+    fn close_next(&mut self, terms: &[&str]) -> PayoutView {
+        let name = self.new_name();
+        self.close(&name, self.books.len(), terms).payout.unwrap()
+    }
+
+    /// Closes the payout that follows the first `lines` of the books.
+    fn close(&mut self, name: &str, lines: usize, terms: &[&str]) -> PayoutAnswer {
+        let last = match self.keeps_books {
+            true => self.books[..lines].last().map(|entry| entry.name.clone()),
+            false => list_payouts(&self.site).pop().map(|payout| payout.name),
+        };
+        let mut after = last.unwrap_or_else(|| "none".into());
+
+        for _ in 0..ATTEMPTS {
+            match self.try_close(name, &after, terms) {
+                Ok(answer) => return answer,
+                Err(refusal) if refusal.contains(Code::AfterUnknown.row().code) => self.close_lost_payouts(&refusal),
+                Err(refusal) if refusal.contains(Code::AfterOutdated.row().code) => after = self.catch_up(&refusal),
+                Err(refusal) => panic!("the payer is stuck: {refusal}"),
+            }
+        }
+        panic!("the payer is stuck: the hints do not close {name}");
+    }
+
+    fn try_close(&self, name: &str, after: &str, terms: &[&str]) -> Result<PayoutAnswer, String> {
+        let arguments = [&["payout", "close", name, "--after", after, "--yes", "--json"], terms].concat();
+        let output = run_with_leader(&self.site.folder, &arguments);
+        eprintln!("  {}: {}", arguments.join(" "), output.status);
+        match output.status.success() {
+            true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
+            false => Err(String::from_utf8(output.stderr).unwrap()),
+        }
+    }
+
+    fn close_lost_payouts(&mut self, refusal: &str) {
+        assert_says(refusal, "close each lost payout again, oldest first, with `--until TIME` for its cut-off or time");
+        assert_says(refusal, "send nothing");
+
+        let listed = list_payouts(&self.site);
+        for (line, Entry { name, end_ms }) in self.books.clone().into_iter().enumerate() {
+            if listed.iter().all(|payout| payout.name != name) {
+                self.close(&name, line, &["--until", &end_ms.to_string()]);
+                self.has_closed_again = true;
+            }
+        }
+    }
+
+    /// Deals with the payouts that a refusal lists. Returns the last one.
+    fn catch_up(&mut self, refusal: &str) -> String {
+        assert_says(refusal, "send it only if its cut-off or time is later than that of your last payout");
+
+        let words: Vec<&str> = refusal.split(|c: char| c != '-' && !c.is_ascii_alphanumeric()).collect();
+        let mut later = list_payouts(&self.site);
+        later.retain(|payout| words.contains(&payout.name.as_str()));
+        for payout in &later {
+            if self.books.last().is_none_or(|last| Entry::of(payout).end_ms > last.end_ms) {
+                self.send(payout);
+            }
+        }
+        later.pop().unwrap().name
+    }
+
+    fn send(&mut self, payout: &PayoutView) {
+        let rows = get(&self.site.api, &format!("/v1/payouts/{}/rows", payout.name));
+        for row in rows["rows"].as_array().unwrap() {
+            *self.sent.entry(row["address"].as_str().unwrap().into()).or_default() += row["points"].as_i64().unwrap();
+        }
+        self.books.push(Entry::of(payout));
+    }
+}
