@@ -14,6 +14,7 @@ mod approvals;
 mod backtest;
 mod backup;
 mod bans_and_claims;
+mod bodies;
 mod capture;
 mod certificates;
 mod check_secret;

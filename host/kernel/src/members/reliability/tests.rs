@@ -4,7 +4,7 @@ use super::*;
 use crate::base::random::Random;
 use crate::members::Member;
 use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{Command, Operation, Settings};
+use crate::{Command, Operation, SettingChange, Settings};
 
 /// A cluster of the members A, B and C, without policies.
 fn cluster() -> World {
@@ -141,8 +141,10 @@ fn run_for(world: &mut World, ms: u64, round: &SimulatedRound) {
 fn a_round_weighs_its_length() {
     for (level, expected) in [(FeatureLevel(14), 857_142), (FeatureLevel::NEWEST, 500_000)] {
         let mut world = cluster_at(level);
-        run_for(&mut world, 120_000, &down(&[]));
-        world.state.meta.settings.interval_ms = 60_000;
+        run_for(&mut world, 110_000, &down(&[]));
+        let longer = SettingChange { key: "round.interval_ms".into(), value: "60000".into() };
+        world.operate("", Operation::ChangeSettings(vec![longer])).reply.unwrap();
+        run_for(&mut world, 10_000, &down(&[]));
         run_for(&mut world, 120_000, &down(&["A"]));
         assert_eq!(world.state.uptimes(member(&world, "A")).map(Uptime::millionths), [Some(expected); 3]);
     }

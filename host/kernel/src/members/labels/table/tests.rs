@@ -139,17 +139,18 @@ fn numbers_under_another_key_get_a_note_and_replace_nothing() {
 #[test]
 fn a_header_without_rows_ends_the_old_numbers() {
     let mut world = cluster(FeatureLevel::NEWEST);
-    read_as_number(&mut world, "bytes");
     set(&mut world, &[row("A", "1"), row("B", "2")], false);
 
     let header = ["bytes".into()];
     let kept = world.state.plan_labels(&header, &[], false).unwrap();
     assert_eq!((kept.changes.len(), kept.others), (0, 2));
     assert!(world.state.plan_labels(&[], &[], true).is_err(), "no header");
-    assert!(world.state.plan_labels(&["bytes_served".into()], &[], true).is_err(), "a wrong header");
 
     let plan = world.state.plan_labels(&header, &[], true).unwrap();
     world.operate("idle", Operation::SetLabelTable(plan.table().into())).reply.unwrap();
     assert_eq!(bytes(&world), [None; 3]);
+
+    read_as_number(&mut world, "bytes");
     assert_eq!(world.state.plan_labels(&header, &[], true).unwrap().changes, [], "a second idle hour");
+    assert!(world.state.plan_labels(&["bytes_served".into()], &[], true).is_err(), "a wrong header");
 }
