@@ -190,7 +190,7 @@ fn restart_uses_cached_code_but_rejects_changed_files() {
     let warned = |printed: &[String]| {
         printed.iter().filter(|line| line.contains("the file was changed, or another node wrote it")).count()
     };
-    assert!(status.success() && warned(&printed) == 4, "{}", printed.join("\n"));
+    assert!(status.success() && warned(&printed) == files.len(), "{}", printed.join("\n"));
     assert_eq!(compiled(), files, "the files must exist again");
     let process = site.start();
     wait_for_rounds(&site.api, 1);
