@@ -133,7 +133,7 @@ impl Run {
         Some(Self { cluster, rules: Rules { ignores_guard: true, ..self.rules }, score: self.score.clone() })
     }
 
-    /// Takes one step. A run ends when the cluster would have rolled its policy back.
+    /// Takes one step. A run ends when its policy has failed too often.
     pub fn advance(&mut self, step: &Step, decide: &mut Decide<'_>) {
         if self.score.rollback_round.is_some() {
             return;
