@@ -44,7 +44,7 @@ fn a_super_blames_nobody_without_its_secret_and_never_reveals_it() {
     let literal = run(&site.folder, &[&stage[..], &[&CONFIG.replace("{secret}", "other")]].concat());
     assert!(String::from_utf8_lossy(&literal.stdout).contains("`authorization` may contain a credential"));
     assert!(String::from_utf8_lossy(&literal.stderr).contains("is public"));
-    let printed = site.run_ok(&[&stage[..], &[CONFIG, "--activate"]].concat());
+    let printed = site.run_ok(&[&stage[..], &[CONFIG, "--activate", "--yes"]].concat());
     assert!(printed.split_once("decides the check slot").unwrap().0.contains("has no secret"), "{printed}");
 
     let has_alert = || get(&site.api, "/v1/status").to_string().contains("checks.secret_file");

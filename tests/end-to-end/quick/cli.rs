@@ -252,7 +252,7 @@ fn an_operator_writes_durations_and_sees_what_changes() {
     let digits = staged.split("policy activate ").nth(1).unwrap().strip_suffix(" --config node.toml\n").unwrap();
     expect("policy stage ban --policy-config {\"ban\":40} --dry-run", "→ 40 (");
     // The spelling of earlier releases stages the same policy.
-    expect("policy stage ban builtin:ban-strikes --config {\"ban\":40} --node-config node.toml", digits);
+    expect("policy stage ban --config {\"ban\":40} --node-config node.toml", digits);
     expect(&format!("policy activate {digits}"), "→ 40 (");
     expect("changes list --kind activation --config node.toml", "→ 40 (");
 

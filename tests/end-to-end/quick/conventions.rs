@@ -127,8 +127,8 @@ impl Leaf {
         self.command.get_arguments().any(|argument| argument.get_long() == Some(option))
     }
 
-    /// A command line with the needed arguments. `chosen` gives one argument another value, and replaces those that
-    /// conflict with it.
+    /// A command line with the needed arguments, which include `--yes`. `chosen` gives one argument another value, and
+    /// replaces those that conflict with it.
     fn line(&self, chosen: Option<(&Arg, &str)>) -> Vec<String> {
         let mut words: Vec<String> = self.name.split(' ').map(String::from).collect();
         let excludes = |one: &Arg, other: &Arg| {
@@ -147,6 +147,7 @@ impl Leaf {
             let value = match (chosen, further) {
                 (Some((chosen, value)), _) if chosen == argument => value.into(),
                 (_, Some((_, value))) => (*value).into(),
+                _ if argument.get_id() == "yes" => String::new(),
                 _ if argument.is_required_set() => sample(self, argument),
                 _ => continue,
             };

@@ -126,12 +126,12 @@ fn the_words_about_memory_are_those_of_the_incoming_policy() {
         let slot = || get(&site.api, "/v1/policies")["slots"]["reward"].take();
         until("the swap", || slot()["scheduled"].is_null().then_some(()));
     };
-    let stage = |policy: &str| format!("policy stage reward builtin:{policy} --activate");
+    let stage = |policy: &str| format!("policy stage reward builtin:{policy} --activate --yes");
     swap(&stage("tor-flags"), "on; its memory starts empty");
     swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; it takes over the memory");
     wait_until_paid(&site.api, "a");
     swap(&stage("reward-flat"), "does not take over the present memory");
-    swap("policy rollback reward", "its memory is restored");
+    swap("policy rollback reward --yes", "its memory is restored");
     swap(&stage("reward-flat"), "decides the reward slot");
     let (_, text) = operate(&site, r#"policy stage reward builtin:ripe-atlas --policy-config {"post_secs":3600}"#);
     assert!(text.contains("rehearsed") && !text.contains("pay nobody"), "it waits for its pay day: {text}");
