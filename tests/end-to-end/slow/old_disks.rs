@@ -18,7 +18,7 @@ use self::operator::{Choice, Operator, Source};
 use self::payer::Payer;
 
 const GRANT: i64 = 1_000_000;
-const MONTHS: usize = 7;
+const MONTHS: usize = 6;
 
 /// A number chooses a copy, a backup or a super, modulo how many there are.
 #[derive(Clone, Copy, Debug)]
@@ -43,31 +43,43 @@ fn story(seed: u64) -> Vec<Step> {
     let mut random = Random::new(seed);
     let mut steps = vec![Step::CopyDisks, Step::BackUp];
     for _ in 0..MONTHS {
-        let mut month = vec![Step::Grant, [Step::CopyDisks, Step::BackUp][random.index(2)], mishap(&mut random)];
-        month.push(match random.index(4) {
-            0 => Step::CloseOnly,
-            1 => Step::FindBackup(choice(&mut random)),
-            _ => mishap(&mut random),
-        });
+        let saving = [Step::CopyDisks, Step::BackUp][random.index(2)];
+        let mut month = vec![Step::Grant, saving, mishap(&mut random)];
         while !month.is_empty() {
             steps.push(month.swap_remove(random.index(month.len())));
         }
         steps.push(Step::Pay);
+
+        if random.coin() {
+            steps.extend(fork(&mut random));
+        }
     }
-    steps.extend([Step::Restore(0, Source::OwnFiles, Choice::Keep), Step::Grant, Step::Pay]);
+    steps.extend([Step::Grant, Step::Pay]);
     steps
 }
 
 fn mishap(random: &mut Random) -> Step {
     let number = random.index(60);
-    let source = match random.index(6) {
-        0 => return Step::PutBack(number),
-        1 | 2 => return Step::PutBackMajority(number),
-        3 => Source::OwnFiles,
-        4 => Source::Backup(number),
+    let source = match random.index(7) {
+        0 | 1 => return Step::PutBack(number),
+        2 => return Step::PutBackMajority(number),
+        3 => return Step::CloseOnly,
+        4 => Source::OwnFiles,
+        5 => Source::Backup(number),
         _ => Source::BackupAlone(number),
     };
     Step::Restore(random.index(3), source, choice(random))
+}
+
+/// The cluster goes on from old disks, while a backup and the third super have the other side. Then both sides meet.
+fn fork(random: &mut Random) -> [Step; 4] {
+    let meanwhile = [Step::Pay, Step::Pay, Step::CloseOnly, Step::CopyDisks][random.index(4)];
+    let repair = match random.index(3) {
+        0 => Step::FindBackup(choice(random)),
+        1 => Step::Restore(random.index(3), Source::OwnFiles, choice(random)),
+        _ => Step::Restore(random.index(3), Source::NewestBackup, choice(random)),
+    };
+    [Step::BackUp, Step::PutBackMajority(random.index(60)), meanwhile, repair]
 }
 
 fn choice(random: &mut Random) -> Choice {

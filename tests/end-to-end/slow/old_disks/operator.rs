@@ -18,6 +18,7 @@ const THIRD: usize = 2;
 pub enum Source {
     OwnFiles,
     Backup(usize),
+    NewestBackup,
     /// All data folders are lost.
     BackupAlone(usize),
 }
@@ -167,8 +168,12 @@ impl Operator {
     }
 
     fn restore_on(&self, site: &Site, source: Source, choice: Choice) {
-        let (Source::Backup(number) | Source::BackupAlone(number)) = source else { return succeed(site, &RESTORE) };
-        let backup = format!("../{}.backup", number % self.backups.len());
+        let number = match source {
+            Source::OwnFiles => return succeed(site, &RESTORE),
+            Source::Backup(number) | Source::BackupAlone(number) => number % self.backups.len(),
+            Source::NewestBackup => self.backups.len() - 1,
+        };
+        let backup = format!("../{number}.backup");
         let restore = [&RESTORE[..], &[&backup]].concat();
         let Some(refusal) = refusal_of(site, &restore) else { return };
 

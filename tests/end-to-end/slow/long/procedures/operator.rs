@@ -246,7 +246,8 @@ impl Operator {
 
         for _ in 0..times {
             if keeps_files {
-                first.run_ok(&["cluster", "restore", backup, "--replace"]);
+                // The backup may be of the other side of a fork.
+                first.run_ok(&["cluster", "restore", backup, "--replace", "--previous", "data"]);
             } else {
                 delete_data(first);
                 first.run_ok(&["cluster", "restore", backup, "--no-previous"]);
