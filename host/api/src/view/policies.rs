@@ -392,7 +392,7 @@ impl FailureView {
 /// A scheduled change of a slot's active policy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduledView {
-    /// Digest of the policy; null if the slot becomes neutral.
+    /// Digest of the policy; null if the slot becomes neutral, which happens only below feature level 15.
     pub digest: Option<String>,
     /// The policy with its details.
     pub policy: Option<PolicyView>,

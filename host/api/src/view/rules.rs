@@ -41,7 +41,7 @@ pub struct RuleView {
 /// A scheduled policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ComingRule {
-    /// Digest that identifies the policy; null if the slot becomes neutral.
+    /// Digest that identifies the policy; null if the slot becomes neutral, which happens only below feature level 15.
     pub digest: Option<String>,
     /// The policy's name, from its own description.
     pub name: Option<String>,

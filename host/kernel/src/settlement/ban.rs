@@ -118,13 +118,19 @@ impl Member {
 
     /// Whether a policy has given the member's last ban, in the round `since` or later.
     fn has_last_ban_by(&self, policy: Digest, since: RoundId) -> bool {
-        let Some(ban) = self.profile.last_ban else { return false };
-        let is_on_probation = self.hot.standing == Standing::Probation;
+        match self.profile.last_ban.map(|ban| ban.origin) {
+            None => false,
+            Some(Some(origin)) => origin.policy == policy && origin.round >= since,
+            // Without a stored origin, only a probation still shows who gave the ban.
+            Some(None) => {
+                let has_served = self.hot.standing == Standing::Probation && self.profile.decided_by == Some(policy);
+                has_served && (self.hot.excluded_at >= since || self.was_held_by(policy, since))
+            }
+        }
+    }
 
-        // Without a stored origin, only a probation still shows who gave the ban.
-        let decided_by = self.profile.decided_by.filter(|_| is_on_probation);
-        let origin = ban.origin.or_else(|| Some(BanOrigin { policy: decided_by?, round: self.hot.excluded_at }));
-        origin.is_some_and(|origin| origin.policy == policy && origin.round >= since)
+    fn was_held_by(&self, policy: Digest, since: RoundId) -> bool {
+        self.hot.held_by == Some(policy) && self.hot.held_at >= since
     }
 
     /// The number of rounds for which the member could have joined again and did not. It is forgotten after
@@ -330,16 +336,17 @@ impl State {
 
     /// The members for which a policy has requested an exclusion since a round, each with whether it took effect.
     fn affected_by_policy(&self, policy: Digest, since: RoundId) -> Vec<(NodeId, bool)> {
-        let was_held = |member: &Member| member.hot.held_by == Some(policy) && member.hot.held_at >= since;
         let is_excluded = |member: &Member| {
             let hot = &member.hot;
             let is_affected = hot.standing.is_excluded() || hot.standing == Standing::Probation;
-            is_affected && hot.excluded_at >= since && (member.profile.decided_by == Some(policy) || was_held(member))
+            is_affected
+                && hot.excluded_at >= since
+                && (member.profile.decided_by == Some(policy) || member.was_held_by(policy, since))
         };
 
         self.members
             .iter()
-            .filter(|(_, member)| is_excluded(member) || was_held(member))
+            .filter(|(_, member)| is_excluded(member) || member.was_held_by(policy, since))
             .map(|(node, member)| (*node, is_excluded(member)))
             .collect()
     }

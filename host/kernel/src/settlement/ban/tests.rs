@@ -136,6 +136,20 @@ fn a_last_ban_from_before_an_upgrade_is_found_only_during_its_probation() {
 }
 
 #[test]
+fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
+    let mut world = cluster_with_ban(FeatureLevel(14));
+    serve(&mut world);
+    let since = world.state.meta.settled;
+    let hot = &mut world.state.members.get_mut(&node("A")).unwrap().hot;
+    hot.held_by = Some(policy(BANNING));
+    hot.held_at = since;
+
+    let lift = Operation::LiftPolicy { policy: policy(BANNING), since };
+    let reply = world.apply_quickly(crate::testing::operate(lift, "wrong", world.now_ms)).reply;
+    assert_eq!((reply, last_ban(&world)), (Ok(Reply::Changed { count: 1 }), None));
+}
+
+#[test]
 fn only_a_served_ban_of_a_policy_is_remembered_and_a_lift_forgets_it() {
     let mut world = cluster_with_ban(FeatureLevel::NEWEST);
     let origin = Some(BanOrigin { policy: policy(BANNING), round: world.state.meta.settled });

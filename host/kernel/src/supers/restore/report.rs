@@ -195,6 +195,12 @@ impl State {
         self.meta.restored.as_ref()?.confirmed.as_ref()
     }
 
+    /// Whether all points that the last restore has issued again were earned after a time. After a fork, they can be of any age.
+    pub fn has_recovered_only_after(&self, time_ms: u64) -> bool {
+        self.confirmed_restore()
+            .is_some_and(|report| report.recovered_until_ms.is_some() && report.backup_ms >= time_ms)
+    }
+
     /// The whole list of the last restore. It stays until the next one.
     pub fn restore_differences(&self) -> impl Iterator<Item = &Difference> {
         let rows = self.attachments.values();

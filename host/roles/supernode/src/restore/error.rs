@@ -169,8 +169,8 @@ impl RestoreError {
             ),
             Self::Previous { .. } => "name the data folder of another stopped super, or use --no-previous".into(),
             Self::LostPayouts { folder, .. } => format!(
-                "to keep them, restore with --previous {}, which merges both states. To give them up, or if the folder is \
-                 of another cluster, name a backup and add --no-previous",
+                "to keep them, restore with --previous {}, which merges both states. If you have named another folder \
+                 there, first run that restore without a backup. To give them up, or if the folder is of another cluster, name a backup and add --no-previous",
                 folder.display()
             ),
             Self::Write { draft, .. } => format!("check the disk; if {} exists, remove it before you try again", draft.display()),

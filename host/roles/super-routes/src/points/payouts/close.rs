@@ -152,7 +152,10 @@ fn parse_price(body: &ClosePayoutBody) -> Result<Option<Price>, Problem> {
     };
 
     let Some(decimals) = body.decimals else {
-        return Err(bad_field("decimals", "a price needs those of its currency, such as 2 for euros or 18 for ether"));
+        return Err(bad_field(
+            "decimals",
+            "a price needs the decimals of its currency, such as 2 for euros or 18 for ether",
+        ));
     };
     if decimals > MAX_DECIMALS {
         return Err(bad_field("decimals", format!("a currency has at most {MAX_DECIMALS}")));

@@ -2,8 +2,8 @@
 //!
 //! That part is the balance minus the income since then, as `earnings` reports it. For example, a member with 100
 //! points who earned 30 since the cut-off is paid 70. So a claim takes the oldest points first, and a returned row
-//! counts as old. So do the points that a restore has issued again: a payout that the cluster has lost may have paid them,
-//! and must take them when it is closed again.
+//! counts as old. So do the points that a restore has issued again, unless its backup shows that they are later: a payout
+//! that the cluster has lost may have paid them, and must take them when it is closed again.
 //!
 //! Later rounds and penalties change balance and income alike, so the difference stays right while the command is in
 //! flight.
@@ -48,11 +48,11 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     drop(part.store.earnings_reader().map_err(store_failed)?);
 
     // No command is applied under this lock, so the balances and the history end with the same command.
-    let (history, payout_count, balances) = part.group.read(|state| -> Result<_, Problem> {
+    let (history, payout_count, balances, is_restore_later) = part.group.read(|state| -> Result<_, Problem> {
         check_time(state, until_ms)?;
         let balances = positive_balances(state);
         let history = part.store.earnings_reader().map_err(store_failed)?;
-        Ok((history, state.payouts.len() as u32, balances))
+        Ok((history, state.payouts.len() as u32, balances, state.has_recovered_only_after(until_ms)))
     })?;
 
     let earners: Vec<_> =
@@ -62,10 +62,15 @@ fn read(part: &SuperPart, until_ms: u64) -> Result<(CutOff, MembersAndPoints), P
     })?;
     since.caveats.iter().flatten().try_for_each(check_caveat)?;
 
+    // The state describes only the last restore.
+    let restores = since.caveats.iter().flatten().filter(|caveat| matches!(caveat, Caveat::Restored { .. })).count();
+    let are_reissued_old = restores > 1 || !is_restore_later;
+
     let mut limits = Vec::with_capacity(balances.len());
     let mut later = MembersAndPoints::default();
     for (Balance { number, earned, .. }, periods) in balances.into_iter().zip(&since.income) {
-        let income: i64 = periods.iter().map(|income| Amounts::of(income).points - income.reissued).sum();
+        let old: i64 = if are_reissued_old { periods.iter().map(|income| income.reissued).sum() } else { 0 };
+        let income = periods.iter().map(|income| Amounts::of(income).points).sum::<i64>() - old;
         limits.push((number, Points(earned.0.saturating_sub(income))));
         if income > 0 {
             later.members += 1;
