@@ -231,7 +231,7 @@ impl Rig {
     }
 
     pub async fn close_payout(&self, name: &str) -> Reply {
-        self.decide(self.group.read(|state| kernel::testing::close_payout(state, name, 1))).await
+        self.decide(self.group.read(|state| testing::close_payout(state, name, 1))).await
     }
 
     pub async fn decide(&self, operation: Operation) -> Reply {

@@ -15,7 +15,7 @@ use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
 use serde::Serialize;
 
 use self::files::Written;
-use self::prices::{Prices, has_points};
+use self::prices::has_points;
 use super::merkle::MerkleFile;
 use super::sheet::{Table, lines_of, safe_files};
 use super::{known_pairs, payout_name, rows};

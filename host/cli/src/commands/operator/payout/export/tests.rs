@@ -7,6 +7,7 @@ use kernel::{NodeId, Points};
 use super::super::sheet::SAFE_HEADER;
 use super::super::sheet::tests::{FIRST, SECOND, add, rows, sheet};
 use super::super::tests::{payout, priced_payout};
+use super::prices::Prices;
 use super::*;
 
 fn try_export(options: &str) -> Result<Export, clap::Error> {
