@@ -88,7 +88,6 @@ impl Operator {
         let count = if self.away.is_some() { THIRD } else { self.supers.len() };
         self.running =
             self.supers[..count].iter().map(|site| Process::start(&site.name, &site.folder, &["run"])).collect();
-        // The cluster's time stands until a leader has written an entry.
         wait_for_rounds(&self.site().api, 1);
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::problem::Code;
 use api::view::{PayoutAnswer, PayoutView};
-use cluster::kit::{Site, get, run_with_leader};
+use cluster::kit::{Site, get, run_with_leader, until};
 
 /// No refusal needs more attempts to be overcome.
 const ATTEMPTS: usize = 3;
@@ -121,7 +121,12 @@ impl Payer {
 
     fn try_close(&self, name: &str, after: &str, terms: &[&str]) -> Result<PayoutAnswer, String> {
         let arguments = [&["payout", "close", name, "--after", after, "--yes", "--json"], terms].concat();
-        let output = run_with_leader(&self.site.folder, &arguments);
+
+        // A super that has just started may still have the time of its old disk.
+        let output = until("the end of the period", || {
+            let output = run_with_leader(&self.site.folder, &arguments);
+            (!String::from_utf8_lossy(&output.stderr).contains("wait for the end of the period")).then_some(output)
+        });
         eprintln!("  {}: {}", arguments.join(" "), output.status);
         match output.status.success() {
             true => Ok(serde_json::from_slice(&output.stdout).unwrap()),
@@ -144,7 +149,7 @@ impl Payer {
 
     /// Deals with the payouts that a refusal lists. Returns the last one.
     fn catch_up(&mut self, refusal: &str) -> String {
-        assert_says(refusal, "send it only if its cut-off or time is later than that of your last payout");
+        assert_says(refusal, "Send it only if its cut-off or time is later than that of your last payout");
 
         let words: Vec<&str> = refusal.split(|c: char| c != '-' && !c.is_ascii_alphanumeric()).collect();
         let mut later = list_payouts(&self.site);
