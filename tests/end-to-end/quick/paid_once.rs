@@ -87,6 +87,8 @@ fn a_validator_holds_the_payouts_of_an_old_disk_and_only_its_operator_ends_its_r
     site.run_ok(&words("cluster restore --replace"));
     let _running = site.start();
     site.run_ok(&words("cluster confirm-restore --yes"));
+    assert!(run_err(&site.folder, &words("payout close february --after january --yes")).1.contains("may have lost"));
+    site.run_ok(&words("payout close january --after none --yes"));
     site.run_ok(&words("payout close february --after january --yes"));
     until("the refusal", || try_get(&validator.api, "/v1/status")?["alerts"].to_string().find("restored since"));
 

@@ -68,6 +68,23 @@ fn a_config_is_a_patch_without_a_component_and_whole_with_one() {
 }
 
 #[test]
+fn a_patch_cancels_a_scheduled_change_only_after_a_confirmation() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _process) = start_super(folder.path(), "[policy.ban]\nconfig = { ban = 9 }\n");
+    wait_until_active(&site, 9);
+    let patch = |config| ["policy", "stage", "ban", "--policy-config", config, "--activate", "--in", "1d"];
+    site.run_ok(&patch(r#"{"ban_rounds":600}"#));
+    site.run_ok(&patch(r#"{"ban_rounds":600}"#));
+
+    let (code, error) = run_err(&site.folder, &patch(r#"{"ban":40}"#));
+    assert!(code == 2 && error.contains("Cancel the change that is scheduled"), "{error}");
+    assert_eq!(slot(&site)["scheduled"]["policy"]["config"], json!({ "ban": 9, "ban_rounds": 600 }));
+
+    site.run_ok(&[&patch(r#"{"ban":40}"#)[..], &["--yes"]].concat());
+    assert_eq!(slot(&site)["scheduled"]["policy"]["config"], json!({ "ban": 40 }));
+}
+
+#[test]
 fn a_name_means_the_policy_that_was_staged_last() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _process) = start_super(folder.path(), "[policy.ban]\nconfig = { ban = 9 }\n");

@@ -15,7 +15,7 @@ use kernel::base::random::Random;
 use test_support::seeds;
 
 use self::operator::{Choice, Operator, Source};
-use self::payer::Payer;
+use self::payer::{Payer, set_address};
 
 const GRANT: i64 = 1_000_000;
 const MONTHS: usize = 6;
@@ -23,7 +23,7 @@ const MONTHS: usize = 6;
 /// A number chooses a copy, a backup or a super, modulo how many there are.
 #[derive(Clone, Copy, Debug)]
 enum Step {
-    /// The next payee gets its grant.
+    /// The next payee sets its address, and gets its grant.
     Grant,
     /// The payer closes a payout, and sends the money.
     Pay,
@@ -37,6 +37,10 @@ enum Step {
     Restore(usize, Source, Choice),
     /// If the cluster has lost the last payout, the operator restores a backup that has it.
     FindBackup(Choice),
+    /// Each payee with a grant sets its address, if the cluster has lost it.
+    SetAddresses,
+    /// The last payee has got exactly what it has earned.
+    ExpectAllSent,
 }
 
 fn story(seed: u64) -> Vec<Step> {
@@ -54,7 +58,7 @@ fn story(seed: u64) -> Vec<Step> {
             steps.extend(fork(&mut random));
         }
     }
-    steps.extend([Step::Grant, Step::Pay]);
+    steps.extend([Step::SetAddresses, Step::Grant, Step::Pay]);
     steps
 }
 
@@ -102,7 +106,6 @@ impl Network {
         let site = operator.site().clone();
         let mut names = Vec::new();
         for (payee, running) in start_followers(&site, site.folder.parent().unwrap(), payees) {
-            payee.run_ok(&["owner", "payout-address", &payee.name, "--config", "node.toml", "--api", &site.api]);
             running.stop();
             names.push(payee.name);
         }
@@ -124,6 +127,13 @@ impl Network {
             Step::PutBack(copy) => self.operator.put_back(copy),
             Step::PutBackMajority(copy) => self.operator.put_back_majority(copy),
             Step::Restore(at, source, choice) => self.restore(at, source, choice),
+            Step::SetAddresses => {
+                (1..=self.grants).for_each(|number| set_address(self.operator.site(), &format!("f-{number}")))
+            }
+            Step::ExpectAllSent => {
+                let payee = format!("f-{}", self.grants);
+                assert_eq!(self.payer.sent.get(&payee), self.earned.get(&payee));
+            }
             Step::FindBackup(choice) => {
                 if let Some(backup) = self.payer.lost_payout().and_then(|name| self.operator.backup_with(name)) {
                     self.restore(0, Source::Backup(backup), choice);
@@ -144,6 +154,7 @@ impl Network {
         self.grants += 1;
         let payee = format!("f-{}", self.grants);
         let site = self.operator.site();
+        set_address(site, &payee);
         fs::write(site.folder.join("grant.csv"), format!("{payee},{GRANT},1,work\n")).unwrap();
         site.run_ok(&["compensate", "grant.csv", "--yes"]);
 
@@ -205,7 +216,21 @@ fn a_payer_that_takes_the_name_from_the_cluster_pays_twice() {
 fn a_payout_that_is_closed_again_takes_the_points_that_a_restore_has_recovered() {
     use Step::*;
     let restore = Restore(0, Source::Backup(0), Choice::Keep);
-    play(1, &[BackUp, Grant, CopyDisks, Pay, PutBack(0), restore, Pay], true);
+    play(1, &[BackUp, Grant, CopyDisks, Pay, PutBack(0), restore, Pay, ExpectAllSent], true);
+}
+
+#[test]
+fn a_payout_that_is_closed_again_takes_the_points_of_an_address_that_was_lost_too() {
+    use Step::*;
+    play(1, &[CopyDisks, Grant, Pay, PutBack(0), Pay, SetAddresses, Pay, ExpectAllSent], true);
+}
+
+#[test]
+fn the_repair_after_a_merge_leaves_later_points_payable() {
+    use Step::*;
+    let new_incarnation = Restore(0, Source::BackupAlone(0), Choice::Keep);
+    let merge = Restore(0, Source::Backup(1), Choice::Keep);
+    play(1, &[BackUp, Grant, Pay, BackUp, new_incarnation, Pay, Grant, merge, SetAddresses, Pay, ExpectAllSent], true);
 }
 
 #[test]

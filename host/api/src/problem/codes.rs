@@ -125,10 +125,10 @@ codes! {
         "add `--after NAME`, or `--after none` before your first payout; take the name from your own books, and not from the cluster";
     AfterOutdated "after_outdated" 409 "the cluster has later payouts than the payer's books",
         "somebody else has closed them, or the books lack them",
-        "look at each with `pingward payout show NAME`. Send it only if its cut-off or time is later than that of your last payout, and nobody has sent it. Then name the last one with `--after NAME`";
+        "look at each with `pingward payout show NAME`. A payout ends at its cut-off, or without one at its close. Send it only if it ends later than your last payout, and nobody has sent it. Then name the last one with `--after NAME`";
     AfterUnknown "after_unknown" 409 "the cluster lacks the last payout in the payer's books",
         "the name is mistyped, or the cluster has started from an old disk or backup",
-        "check the name. If it is right, restore a backup that has this payout. Or else close each lost payout again, oldest first, with `--until TIME` for its cut-off or time, and send nothing for it. Give it no minimum and no price. If its preview lacks an address that you have paid, the owner must first set that address again. Compensate any points that it takes beyond those that you have paid";
+        "check the name. If it is right, restore a backup that has this payout, or the data of a stopped super. Or else close each lost payout again, oldest first, with `--until TIME` for its cut-off or time, and send nothing for it. Give it its old name and predecessor, but no minimum and no price. If its preview lacks an address that you have paid, the owner must first set that address again. Compensate any points that these payouts take beyond the lost ones";
     NotInPayout "not_in_payout" 404 "the payout has no row with this address",
         "the address is mistyped, or another payout has it", "`pingward payout show NAME` lists the addresses";
     CrossSite "cross_site" 403 "a browser sent this request from another site",

@@ -35,7 +35,8 @@ impl From<OtherTerms> for Problem {
                     format_utc(payout.time_ms)
                 ),
                 format!(
-                    "`pingward payout show {0}` shows its terms. To correct them, run `pingward payout return {0}`, and \
+                    "`pingward payout show {0}` shows its terms. If they are wrong, and you have never sent a payout of \
+                     this name, run `pingward payout return {0}`, and \
                      close a payout with another name",
                     payout.name
                 ),

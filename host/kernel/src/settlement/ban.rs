@@ -166,7 +166,7 @@ impl State {
             let rounds = member.hot.until.since(member.hot.excluded_at).max(1);
             let length_ms = rounds.saturating_mul(self.meta.settings.interval_ms);
             let origin = BanOrigin { policy, round: member.hot.excluded_at };
-            let origin = self.meta.level.has(Feature::SafeDefaults).then_some(origin);
+            let origin = if self.meta.level.has(Feature::SafeDefaults) { Some(origin) } else { None };
             member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms, origin });
         }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::problem::Code;
-use api::view::{PayoutAnswer, PayoutView};
-use cluster::kit::{Site, get, run_with_leader, until};
+use api::view::{PayoutAnswer, PayoutRowView, PayoutView};
+use cluster::kit::{Site, find_member, get, run_with_leader, until};
 
 /// No refusal needs more attempts to be overcome.
 const ATTEMPTS: usize = 3;
@@ -15,12 +15,22 @@ struct Entry {
     name: String,
     /// Its cut-off, or else its time.
     end_ms: u64,
+    digest: String,
+    /// The points for which each address has got money.
+    sent: Points,
 }
 
+/// Points by address.
+type Points = BTreeMap<String, i64>;
+
 impl Entry {
-    fn of(payout: &PayoutView) -> Self {
-        Self { name: payout.name.clone(), end_ms: payout.terms.until_ms.unwrap_or(payout.time_ms) }
+    fn of(payout: &PayoutView, sent: Points) -> Self {
+        Self { name: payout.name.clone(), end_ms: end_ms(payout), digest: payout.digest.clone(), sent }
     }
+}
+
+fn end_ms(payout: &PayoutView) -> u64 {
+    payout.terms.until_ms.unwrap_or(payout.time_ms)
 }
 
 pub struct Payer {
@@ -29,8 +39,7 @@ pub struct Payer {
     keeps_books: bool,
     books: Vec<Entry>,
     /// The points for which each address has got money.
-    pub sent: BTreeMap<String, i64>,
-    has_closed_again: bool,
+    pub sent: Points,
     names_used: u32,
 }
 
@@ -42,6 +51,14 @@ pub fn list_payouts(site: &Site) -> Vec<PayoutView> {
     all
 }
 
+/// The owner of a node sets the node's name as its address, unless the node has that.
+pub fn set_address(site: &Site, node: &str) {
+    if find_member(&site.api, node).unwrap()["payout_address"].is_null() {
+        let key = format!("../{node}/node.key");
+        site.run_ok(&["owner", "payout-address", node, "--key", &key, "--api", &site.api]);
+    }
+}
+
 /// Fails unless a text has the words that the caller is about to follow.
 #[track_caller]
 pub fn assert_says(text: &str, words: &str) {
@@ -50,7 +67,7 @@ pub fn assert_says(text: &str, words: &str) {
 
 impl Payer {
     pub const fn new(site: Site, keeps_books: bool) -> Self {
-        Self { site, keeps_books, books: Vec::new(), sent: BTreeMap::new(), has_closed_again: false, names_used: 0 }
+        Self { site, keeps_books, books: Vec::new(), sent: BTreeMap::new(), names_used: 0 }
     }
 
     pub fn pay(&mut self) {
@@ -74,7 +91,10 @@ impl Payer {
     }
 
     pub fn read_report(&mut self, report: &str) {
-        if !self.has_closed_again || !report.contains("merged") {
+        let listed = list_payouts(&self.site);
+        let mut present = self.books.iter().filter(|entry| listed.iter().any(|payout| payout.name == entry.name));
+        let lacks_original = present.any(|entry| listed.iter().all(|payout| payout.digest != entry.digest));
+        if !lacks_original || !report.contains("merged") {
             return;
         }
         assert_says(
@@ -86,8 +106,29 @@ impl Payer {
         let name = self.new_name();
         self.close(&name, self.books.len(), &["--dry-run"]);
         let end_ms = self.books.last().unwrap().end_ms;
-        self.close(&name, self.books.len(), &["--until", &end_ms.to_string()]);
-        self.books.push(Entry { name, end_ms });
+        self.have_addresses_set(report);
+        let payout = self.close(&name, self.books.len(), &["--until", &end_ms.to_string()]).payout.unwrap();
+        self.books.push(Entry::of(&payout, Points::new()));
+    }
+
+    fn have_addresses_set(&self, advice: &str) {
+        assert_says(advice, "lacks an address that you have paid, the owner must first set that address again");
+        self.sent.keys().for_each(|address| set_address(&self.site, address));
+    }
+
+    fn compensate(&self, excess: &Points) {
+        let owed = excess.iter().filter(|(_, points)| **points > 0);
+        let lines: Vec<String> = owed.map(|(node, points)| format!("{node},{points},2,not sent\n")).collect();
+        if !lines.is_empty() {
+            std::fs::write(self.site.folder.join("excess.csv"), lines.concat()).unwrap();
+            self.site.run_ok(&["compensate", "excess.csv", "--again", "--yes"]);
+        }
+    }
+
+    fn rows_of(&self, name: &str) -> Points {
+        let rows = get(&self.site.api, &format!("/v1/payouts/{name}/rows"))["rows"].take();
+        let rows: Vec<PayoutRowView> = serde_json::from_value(rows).unwrap();
+        rows.into_iter().map(|row| (row.address, row.points)).collect()
     }
 
     fn new_name(&mut self) -> String {
@@ -138,24 +179,30 @@ impl Payer {
         assert_says(refusal, "close each lost payout again, oldest first, with `--until TIME` for its cut-off or time");
         assert_says(refusal, "send nothing");
 
+        self.have_addresses_set(refusal);
         let listed = list_payouts(&self.site);
-        for (line, Entry { name, end_ms }) in self.books.clone().into_iter().enumerate() {
+        let mut excess = Points::new();
+        for (line, Entry { name, end_ms, sent, .. }) in self.books.clone().into_iter().enumerate() {
             if listed.iter().all(|payout| payout.name != name) {
                 self.close(&name, line, &["--until", &end_ms.to_string()]);
-                self.has_closed_again = true;
+                add(&mut excess, &self.rows_of(&name), 1);
+                add(&mut excess, &sent, -1);
             }
         }
+
+        assert_says(refusal, "Compensate any points that these payouts take beyond the lost ones");
+        self.compensate(&excess);
     }
 
     /// Deals with the payouts that a refusal lists. Returns the last one.
     fn catch_up(&mut self, refusal: &str) -> String {
-        assert_says(refusal, "Send it only if its cut-off or time is later than that of your last payout");
+        assert_says(refusal, "Send it only if it ends later than your last payout");
 
         let words: Vec<&str> = refusal.split(|c: char| c != '-' && !c.is_ascii_alphanumeric()).collect();
         let mut later = list_payouts(&self.site);
         later.retain(|payout| words.contains(&payout.name.as_str()));
         for payout in &later {
-            if self.books.last().is_none_or(|last| Entry::of(payout).end_ms > last.end_ms) {
+            if self.books.last().is_none_or(|last| end_ms(payout) > last.end_ms) {
                 self.send(payout);
             }
         }
@@ -163,10 +210,14 @@ impl Payer {
     }
 
     fn send(&mut self, payout: &PayoutView) {
-        let rows = get(&self.site.api, &format!("/v1/payouts/{}/rows", payout.name));
-        for row in rows["rows"].as_array().unwrap() {
-            *self.sent.entry(row["address"].as_str().unwrap().into()).or_default() += row["points"].as_i64().unwrap();
-        }
-        self.books.push(Entry::of(payout));
+        let rows = self.rows_of(&payout.name);
+        add(&mut self.sent, &rows, 1);
+        self.books.push(Entry::of(payout, rows));
+    }
+}
+
+fn add(sums: &mut Points, points: &Points, factor: i64) {
+    for (address, points) in points {
+        *sums.entry(address.clone()).or_default() += factor * points;
     }
 }

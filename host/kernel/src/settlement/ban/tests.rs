@@ -145,7 +145,10 @@ fn at_level_14_a_lift_clears_an_older_last_ban_of_a_held_member_on_probation() {
     hot.held_at = since;
 
     let lift = Operation::LiftPolicy { policy: policy(BANNING), since };
-    let reply = world.apply_quickly(crate::testing::operate(lift, "wrong", world.now_ms)).reply;
+    let reply = world
+        .state
+        .apply(crate::LogIndex(world.state.meta.applied.0 + 1), &crate::testing::operate(lift, "wrong", world.now_ms))
+        .reply;
     assert_eq!((reply, last_ban(&world)), (Ok(Reply::Changed { count: 1 }), None));
 }
 

@@ -84,15 +84,17 @@ pub enum Exclusion {
 impl fmt::Display for Exclusion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Incomplete { acknowledged, last } if acknowledged > last => write!(
-                f,
-                "this replica acknowledged entry {acknowledged} of the log and has only {last}: empty its data_dir and \
-                 add it again"
-            ),
-            Self::Incomplete { .. } => f.write_str(
-                "the data_dir of this replica is an older copy, or a copy that another process uses: empty it and add \
-                 the replica again",
-            ),
+            Self::Incomplete { acknowledged, last } => {
+                if acknowledged > last {
+                    write!(f, "this replica acknowledged entry {acknowledged} of the log and has only {last}")?;
+                } else {
+                    f.write_str("the data_dir of this replica is an older copy, or a copy that another process uses")?;
+                }
+                f.write_str(
+                    ". If the other supers have a leader, empty its data_dir and add it again. Otherwise keep all data \
+                     folders, and restore the cluster on the super with the newest one",
+                )
+            }
             Self::Removed { at, reason } => {
                 write!(f, "this super was removed from the group by an operator (log entry {at}")?;
                 if !reason.is_empty() {

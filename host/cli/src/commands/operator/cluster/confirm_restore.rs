@@ -24,9 +24,10 @@ const WITHOUT_FILES: [&str; 7] = [
 ];
 
 /// A payout that was closed again lacks the points that only the other side of a fork had, and the lost payout has paid them.
-const MERGE_ADVICE: &str = "the restore has merged two histories. If a payout is there twice, return the copy that you have not \
-    sent. If only the copy is there that you closed again, close one more payout with `--until` the cut-off or time of your \
-    last one, and send nothing for it. Compensate any points that it takes beyond those that you have paid";
+const MERGE_ADVICE: &str = "the restore has merged two histories. If a payout is there twice, return neither copy. If you have \
+    closed a lost payout again, and its original is still missing, close one more payout with `--until` the cut-off or time \
+    of your last one, and send nothing for it. If its preview lacks an address that you have paid, the owner must first set \
+    that address again";
 
 /// List what a restore has lost, and let the cluster close payouts again
 ///

@@ -184,6 +184,23 @@ impl Stage {
         format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
     }
 
+    /// A patch builds on the active config, so it lacks the keys of a change that is only scheduled.
+    async fn confirm_cancellation(&self, api: &ApiClient, staged: &StagedView) -> Result<(), Failure> {
+        if self.file.is_some() {
+            return Ok(());
+        }
+
+        let policies: PoliciesView = api.read("/v1/policies").await?;
+        let Some(scheduled) = &policies.slots.get(self.slot).scheduled else { return Ok(()) };
+        if scheduled.returned || scheduled.digest.as_ref() == Some(&staged.digest) {
+            return Ok(());
+        }
+        self.confirm.ask(&format!(
+            "Cancel the change that is scheduled for round {}? To keep it, wait for that round, or give its keys too.",
+            scheduled.round
+        ))
+    }
+
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
     async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
         let staged = decode::<StagedView>(&answer)?;
@@ -210,8 +227,11 @@ impl Stage {
             return Ok(());
         }
 
-        let activation =
-            Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await;
+        let activation = Box::pin(async {
+            self.confirm_cancellation(api, &staged).await?;
+            self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm).await
+        })
+        .await;
         if activation.is_err() && !is_shown_first {
             // The policy stays staged, so its digest is needed. A closed output must not hide the activation's failure.
             let _ = output.explain(&staged_text(&staged));

@@ -13,11 +13,13 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
     let mut warnings = Vec::new();
     if !payout.has_paid() {
         let cause = if payout.below_minimum.members > 0 {
-            "No address has enough points for the minimum and the price."
+            " No address has enough points for the minimum and the price."
+        } else if payout.without_address.members > 0 {
+            " Owners set their addresses with `pingward owner payout-address`."
         } else {
-            "Owners set their addresses with `pingward owner payout-address`."
+            ""
         };
-        let text = format!("Nobody would be paid, and the name would still be used up. {cause}");
+        let text = format!("Nobody would be paid, and the name would still be used up.{cause}");
         warnings.push(PayoutWarning::new(Code::Empty, text));
     }
 
