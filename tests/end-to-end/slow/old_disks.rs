@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
 
-use cluster::kit::{find_member, start_followers, wait_for_rounds};
+use cluster::kit::{find_member, get, start_followers, wait_for_rounds};
 use kernel::base::random::Random;
 use test_support::seeds;
 
@@ -223,6 +223,25 @@ fn a_payout_that_is_closed_again_takes_the_points_that_a_restore_has_recovered()
 fn a_payout_that_is_closed_again_takes_the_points_of_an_address_that_was_lost_too() {
     use Step::*;
     play(1, &[CopyDisks, Grant, Pay, PutBack(0), Pay, SetAddresses, Pay, ExpectAllSent], true);
+}
+
+#[test]
+fn recovered_points_wait_if_the_backup_is_later_than_the_cut_off() {
+    let folder = tempfile::tempdir().unwrap();
+    let operator = Operator::start(folder.path(), 1);
+    let site = operator.site().clone();
+    let mut network = Network::start(operator, Payer::new(site.clone(), true), 2);
+    network.take(Step::Grant);
+    wait_for_rounds(&site.api, 1);
+    let cut_off = get(&site.api, "/v1/rounds?limit=1")["rounds"][0]["time_ms"].as_u64().unwrap() + 1;
+    wait_for_rounds(&site.api, 1);
+    for step in [Step::BackUp, Step::Grant, Step::Restore(0, Source::Backup(0), Choice::Keep)] {
+        network.take(step);
+    }
+
+    site.run_ok(&["payout", "close", "january", "--after", "none", "--until", &cut_off.to_string(), "--yes"]);
+    assert!(find_member(&site.api, "f-1").unwrap()["earned"] == 0);
+    assert!(find_member(&site.api, "f-2").unwrap()["earned"] == GRANT);
 }
 
 #[test]
