@@ -227,11 +227,12 @@ impl Stage {
             return Ok(());
         }
 
-        let activation = Box::pin(async {
-            self.confirm_cancellation(api, &staged).await?;
-            self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm).await
-        })
-        .await;
+        let activation = match self.confirm_cancellation(api, &staged).await {
+            Ok(()) => {
+                Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await
+            }
+            Err(declined) => Err(declined),
+        };
         if activation.is_err() && !is_shown_first {
             // The policy stays staged, so its digest is needed. A closed output must not hide the activation's failure.
             let _ = output.explain(&staged_text(&staged));
