@@ -213,7 +213,7 @@ impl State {
         record.facts = Some(recorded);
     }
 
-    /// The length of the round that is settled at this time. It is the interval, because a pause of the supers says nothing
+    /// The length of the round that is settled at this time. It is the interval, because a pause of the supers shows nothing
     /// about members. Only the last round before shorter ones ends early.
     fn round_length_ms(&self, now_ms: u64) -> u32 {
         let passed_ms = now_ms.saturating_sub(self.meta.settled_ms);
