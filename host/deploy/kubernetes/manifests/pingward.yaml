@@ -94,7 +94,7 @@ metadata:
     app.kubernetes.io/name: pingward
     app.kubernetes.io/version: 0.16.0
   annotations:
-    checksum/pod: "87702a2e7c559357c1f789a422b03aef53c26050a2bc661dd6073747f39ae85d"
+    checksum/pod: "98e8ad694b147243bca9d4b2ae205fbf39eaa0369f7f71c6dec4abfd85c5a122"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
