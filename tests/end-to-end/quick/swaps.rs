@@ -37,7 +37,7 @@ fn one_command_activates_what_it_staged_and_can_be_repeated() {
     stage(&site, 30, &["--activate", "--round", "90000", "--reason", "as announced"]);
     assert_eq!(slot(&site)["scheduled"]["round"], 90_000);
     assert!(site.run_ok(&["changes"]).contains("as announced"));
-    stage(&site, 40, &["--activate"]);
+    stage(&site, 40, &["--activate", "--yes"]);
     wait_until_active(&site, 40);
 }
 
