@@ -84,6 +84,8 @@ pub struct ApiClient {
     proxy_password: Option<HeaderValue>,
     token: Option<Token>,
     key: Option<ReaderKey>,
+    /// Whether tokens may go to another machine without TLS.
+    allows_http: bool,
     read_level: Option<&'static str>,
 }
 
@@ -137,6 +139,7 @@ impl ApiClient {
             proxy_password,
             token: None,
             key: None,
+            allows_http: false,
             read_level: None,
         })
     }
@@ -154,6 +157,7 @@ impl ApiClient {
             proxy_password: None,
             token: None,
             key: None,
+            allows_http: false,
             read_level: None,
         }
     }
@@ -166,11 +170,16 @@ impl ApiClient {
         Self { token, ..self }
     }
 
-    /// Whether a failure of this client lasts until the program starts with another token. A token in a file can be
-    /// replaced while it runs.
-    pub fn needs_new_token(&self, failure: &Failure) -> bool {
-        (failure.has_code(Code::BadToken) || failure.has_code(Code::NoToken))
-            && !self.token.as_ref().is_some_and(|token| token.secret().can_renew())
+    pub(crate) fn allowing_http(self, allows_http: bool) -> Self {
+        Self { allows_http, ..self }
+    }
+
+    /// Whether a failure of this client lasts until the program starts with another token, or with another way to send
+    /// it. A token in a file can be replaced while it runs.
+    pub fn needs_restart(&self, failure: &Failure) -> bool {
+        let is_refused = failure.has_code(Code::BadToken) || failure.has_code(Code::NoToken);
+        let can_renew = self.token.as_ref().is_some_and(|token| token.secret().can_renew());
+        is_refused && !can_renew || failure.needs_encryption()
     }
 
     #[cfg(test)]

@@ -119,6 +119,11 @@ impl Failure {
         self.fact("cause").is_some_and(|cause| cause == "unreachable")
     }
 
+    /// Whether the request was not sent, because other machines could have read a secret in it.
+    pub fn needs_encryption(&self) -> bool {
+        self.fact("cause").is_some_and(|cause| cause == "plain_http")
+    }
+
     /// Whether the API's error code is this one.
     pub fn has_code(&self, code: Code) -> bool {
         self.known_code() == Some(code)

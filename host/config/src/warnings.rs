@@ -102,8 +102,18 @@ mod tests {
 
     #[test]
     fn variables_with_another_meaning_get_no_warning() {
-        let own =
-            ["API", "TOKEN", "JOIN_TOKEN", "TEXT", "TEST_CACHE", "SMALL_RESERVATION", "COMMIT", "IMAGE", "FOLLOWER"];
+        let own = [
+            "API",
+            "TOKEN",
+            "ALLOW_HTTP",
+            "JOIN_TOKEN",
+            "TEXT",
+            "TEST_CACHE",
+            "SMALL_RESERVATION",
+            "COMMIT",
+            "IMAGE",
+            "FOLLOWER",
+        ];
         for name in own.map(|name| format!("PINGWARD_{name}")) {
             assert_eq!(warnings(&[(&name, "x")]), [""; 0]);
         }

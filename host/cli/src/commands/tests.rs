@@ -99,8 +99,9 @@ fn every_command_that_prints_facts_can_print_json() {
 #[test]
 fn every_command_that_asks_a_node_has_the_same_connection_options() {
     let describe = |command: &Clap| {
-        let is_shared =
-            |arg: &&clap::Arg| ["config", "api", "token-file"].contains(&arg.get_long().unwrap_or_default());
+        let is_shared = |arg: &&clap::Arg| {
+            ["config", "api", "token-file", "allow-http"].contains(&arg.get_long().unwrap_or_default())
+        };
         let facts = |arg: &clap::Arg| {
             format!(
                 "{arg:?}",
@@ -111,7 +112,7 @@ fn every_command_that_asks_a_node_has_the_same_connection_options() {
     };
 
     let expected = describe(Cli::command().find_subcommand("status").unwrap());
-    assert_eq!(expected.len(), 3);
+    assert_eq!(expected.len(), 4);
 
     let mut local = Vec::new();
     walk(&Cli::command(), "", &mut |command, path| {

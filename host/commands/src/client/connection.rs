@@ -128,6 +128,7 @@ impl ApiClient {
             .map_err(|error| Failure::usage(format!("invalid request: {error}"), "check the name and the token"))
     }
 
+    /// Every request of every command passes here, so this is the one place that keeps tokens off plain HTTP.
     pub(super) async fn send_once(
         &self,
         method: Method,
@@ -136,19 +137,18 @@ impl ApiClient {
         headers: &[(HeaderName, &str)],
         token: Option<&str>,
     ) -> Result<Response<Incoming>, Failure> {
-        let request = self.build_request(method, route, body, headers, token)?;
-
         let response = match &self.target {
             Target::Tcp { is_tls, host, port, .. } => {
                 let connected = connect(host, *port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
                 let stream = connected.map_err(|error| self.unreachable(&error.into()))?;
                 limit_unsent(&stream);
+
+                let may_carry_secrets = *is_tls || self.allows_http || stays_on_this_machine(&stream);
+                let token = if may_carry_secrets { token } else { self.withhold_secrets(token).map(|()| None)? };
+                let request = self.build_request(method, route, body, headers, token)?;
                 if *is_tls {
                     Box::pin(self.exchange_over_tls(host, stream, request)).await?
                 } else {
-                    if token.is_some() {
-                        self.warn_of_readable_token(&stream);
-                    }
                     exchange(stream, request).await?
                 }
             }
@@ -156,7 +156,7 @@ impl ApiClient {
                 let connected = timeout(CONNECT_TIMEOUT, UnixStream::connect(path)).await;
                 let connected = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
                 let stream = connected.map_err(|error| self.unreachable(&error))?;
-                exchange(stream, request).await?
+                exchange(stream, self.build_request(method, route, body, headers, token)?).await?
             }
         };
 
@@ -183,18 +183,32 @@ impl ApiClient {
         exchange(stream, request).await
     }
 
-    /// Warns once per process if other machines can read the token on its way.
-    fn warn_of_readable_token(&self, stream: &TcpStream) {
-        static WARNING: Once = Once::new();
-        let is_local = stream.local_addr().and_then(|local| Ok(is_same_machine(local.ip(), stream.peer_addr()?.ip())));
-        if !is_local.unwrap_or(false) {
-            WARNING.call_once(|| {
+    /// Decides about a request that other machines could read. It goes on without a token that the command has made
+    /// from a key. With a secret that the user has given it fails, because a visitor's answer could pass for the full one.
+    fn withhold_secrets(&self, token: Option<&str>) -> Result<(), Failure> {
+        static NOTE: Once = Once::new();
+        let refusal = |secret: &str| {
+            let message = format!("{secret} is not sent to another machine over plain HTTP");
+            let hint = "use https:// or an SSH tunnel; if you trust the network, add --allow-http or set PINGWARD_ALLOW_HTTP=1";
+            Failure::new(message, hint).with("cause", "plain_http")
+        };
+
+        if token.is_some() && self.token.is_some() {
+            return Err(refusal("a token"));
+        }
+        if self.has_proxy_password() {
+            return Err(refusal("the password of a proxy"));
+        }
+        if token.is_some() {
+            NOTE.call_once(|| {
                 note(&format!(
-                    "warning: the token goes to {} without encryption; use https://, or an SSH tunnel",
+                    "note: reading as a visitor, because {} has no encryption; to read with your key, use https:// or \
+                     add --allow-http",
                     self.address()
                 ));
             });
         }
+        Ok(())
     }
 
     fn unreachable(&self, error: &std::io::Error) -> Failure {
@@ -228,6 +242,11 @@ fn asks_for_token(response: &Response<Incoming>) -> bool {
     let status = response.status();
     status == StatusCode::UNAUTHORIZED
         || status == StatusCode::FORBIDDEN && response.headers().contains_key(WWW_AUTHENTICATE)
+}
+
+/// The connection's own addresses decide, because a name can lead anywhere.
+fn stays_on_this_machine(stream: &TcpStream) -> bool {
+    stream.local_addr().is_ok_and(|local| stream.peer_addr().is_ok_and(|peer| is_same_machine(local.ip(), peer.ip())))
 }
 
 /// Whether a connection between these addresses stays on this machine.

@@ -335,7 +335,7 @@ async fn a_refused_token_is_read_again_from_its_file() {
     let read = async {
         std::fs::write(&file, "").unwrap();
         let failure = api.get("/v1/pool").await.unwrap_err();
-        assert!(!api.needs_new_token(&failure) && without_token.needs_new_token(&failure));
+        assert!(!api.needs_restart(&failure) && without_token.needs_restart(&failure));
 
         std::fs::write(&file, "renewed").unwrap();
         api.clone().get("/v1/pool").await.unwrap();

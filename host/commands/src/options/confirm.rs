@@ -46,7 +46,7 @@ impl ConfirmOptions {
             // A super of an earlier release has no previews.
             Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(T::default()),
             // A question could not help, because the change needs the same connection.
-            Err(failure) if failure.is_unreachable() => return Err(failure),
+            Err(failure) if failure.is_unreachable() || failure.needs_encryption() => return Err(failure),
             Err(failure) => failure,
         };
 

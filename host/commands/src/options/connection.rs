@@ -46,6 +46,9 @@ pub struct ConnectionOptions {
     /// File with an operator's token; the default is the token in PINGWARD_TOKEN
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     token_file: Option<PathBuf>,
+    /// Send tokens to another machine over http://, where others can read them; PINGWARD_ALLOW_HTTP=1 does the same
+    #[arg(long, help_heading = HEADING)]
+    allow_http: bool,
     #[command(flatten)]
     pub output: OutputOptions,
     /// The config of the current folder, if the command needs one. It ranks below the variables.
@@ -126,11 +129,14 @@ impl ConnectionOptions {
         let Some(config) = config.filter(|config| config.role == Role::Follower) else { return Ok(vec![self.api()?]) };
         let Ok(urls) = super_url::find_all(&config) else {
             // A watcher's config may be there only for its hooks.
-            return Ok(vec![env.default_client(self.token(Rights::Optional, &env)?)?]);
+            let api = env.default_client(self.token(Rights::Optional, &env)?)?;
+            return Ok(vec![api.allowing_http(self.allows_http(&env))]);
         };
 
         let token = self.token(Rights::Optional, &env)?.map(Token::only_on_request);
-        urls.iter().map(|url| Ok(env.client(url)?.authorized(token.clone()))).collect()
+        urls.iter()
+            .map(|url| Ok(env.client(url)?.authorized(token.clone()).allowing_http(self.allows_http(&env))))
+            .collect()
     }
 
     fn connect(&self, peer: Peer, rights: Rights) -> Result<ApiClient, Failure> {
@@ -213,6 +219,7 @@ impl ConnectionOptions {
         options
             .into_iter()
             .filter_map(|(name, value)| Some(format!(" --{name} {}", api::text::shell_word(&value?))))
+            .chain(self.allow_http.then(|| " --allow-http".into()))
             .collect()
     }
 

@@ -40,24 +40,24 @@ pub struct Source {
     known: Option<(Arc<PoolView>, String)>,
     /// The `ETag` of a stale pool, by its super's address, so that retries do not download that pool again.
     stale: BTreeMap<String, String>,
-    /// Whether all supers have refused the token in the last reading, and no other one can be read.
-    needs_new_token: bool,
+    /// Whether the token has failed for all supers in the last reading, in a way that no retry can mend.
+    needs_restart: bool,
 }
 
 impl Source {
     pub const fn new(apis: Vec<ApiClient>, selection: Selection) -> Self {
-        Self { apis, selection, known: None, stale: BTreeMap::new(), needs_new_token: false }
+        Self { apis, selection, known: None, stale: BTreeMap::new(), needs_restart: false }
     }
 
     /// Asks the supers in turn, beginning with the one that answered last.
     pub async fn read(&mut self) -> Reading {
         let mut reading = Err(Failure::usage("no super is named", "add --api URL"));
-        self.needs_new_token = true;
+        self.needs_restart = true;
 
         for api in self.apis.clone() {
             let silent = || Failure::new(format!("{} does not answer", api.address()), "check that super's log");
             reading = while_progressing(ANSWER_TIMEOUT, self.read_from(&api)).await.unwrap_or_else(|| Err(silent()));
-            self.needs_new_token &= reading.as_ref().is_err_and(|failure| api.needs_new_token(failure));
+            self.needs_restart &= reading.as_ref().is_err_and(|failure| api.needs_restart(failure));
             if reading.is_ok() {
                 break;
             }
@@ -92,13 +92,13 @@ impl Source {
         Ok(pool)
     }
 
-    /// Sends every reading, also an unchanged one. Returns the refusal of a token that cannot be renewed.
+    /// Sends every reading, also an unchanged one. Returns the failure of a token that cannot be renewed or sent.
     pub async fn follow(mut self, readings: Sender<Option<Reading>>) -> Failure {
         let mut retry = RETRY;
         let mut stream: Option<(String, LiveStream)> = None;
         loop {
             let reading = match self.read().await {
-                Err(failure) if self.needs_new_token => return failure,
+                Err(failure) if self.needs_restart => return failure,
                 reading => reading,
             };
             let api = if reading.is_ok() { self.apis.first() } else { None };

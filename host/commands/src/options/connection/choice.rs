@@ -34,13 +34,19 @@ pub(super) enum Rights {
 pub(super) struct Environment {
     pub api: Option<String>,
     pub token: Option<String>,
+    pub allows_http: bool,
     pub default_config: PathBuf,
 }
 
 impl Environment {
     pub(super) fn of_process() -> Self {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        Self { api: variable("PINGWARD_API"), token: variable("PINGWARD_TOKEN"), default_config: DEFAULT_CONFIG.into() }
+        Self {
+            api: variable("PINGWARD_API"),
+            token: variable("PINGWARD_TOKEN"),
+            allows_http: variable("PINGWARD_ALLOW_HTTP").is_some_and(|value| value == "1" || value == "true"),
+            default_config: DEFAULT_CONFIG.into(),
+        }
     }
 
     /// A client for a URL. If the variable names the same address, its password for a proxy applies too.
@@ -59,6 +65,20 @@ impl Environment {
 impl ConnectionOptions {
     /// `url` is the value of `--api`.
     pub(super) fn choose(
+        &self,
+        url: Option<&str>,
+        peer: Peer,
+        rights: Rights,
+        env: &Environment,
+    ) -> Result<ApiClient, Failure> {
+        Ok(self.choose_address_and_token(url, peer, rights, env)?.allowing_http(self.allows_http(env)))
+    }
+
+    pub(super) const fn allows_http(&self, env: &Environment) -> bool {
+        self.allow_http || env.allows_http
+    }
+
+    fn choose_address_and_token(
         &self,
         url: Option<&str>,
         peer: Peer,

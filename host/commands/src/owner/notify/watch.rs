@@ -201,12 +201,12 @@ struct Outage {
 }
 
 impl Watcher {
-    /// Ends only if no super accepts the token, and no other one can be read. The hooks learn of that first.
+    /// Ends only if the token fails for every super, in a way that no retry can mend. The hooks learn of that first.
     async fn run(&mut self, apis: &[ApiClient]) -> Result<(), Failure> {
         let mut refusals = 0;
         for api in apis.iter().cycle() {
             let Err(failure) = Box::pin(self.follow(api)).await;
-            refusals = if api.needs_new_token(&failure) { refusals + 1 } else { 0 };
+            refusals = if api.needs_restart(&failure) { refusals + 1 } else { 0 };
 
             let delay = RetryDelay::new(MIN_PAUSE, MAX_PAUSE);
             let outage = self.outage.get_or_insert(Outage { since: Instant::now(), delay });

@@ -24,6 +24,11 @@ export function RejectionNotice({ children }) {
   );
 }
 
+/** The browser submits no form while its required box is empty. It counts loopback as secure. */
+const PlainHttpQuestion = () => html`<${Notice} tone="warn" title="This connection is not encrypted"
+    hint=${"Others on the network could read the token. Use an SSH tunnel, or set `rest.tls_cert` and `rest.tls_key`."} />
+  <label class="consent"><input name="allow_http" type="checkbox" required />Send the token without encryption</label>`;
+
 /** `nodeRole` is the role of the node that serves the page. */
 export function SignIn({ nodeRole = "super", cancel, done }) {
   async function submit(values) {
@@ -42,12 +47,8 @@ export function SignIn({ nodeRole = "super", cancel, done }) {
   return html`<${Form} submit=${submit} cancel=${cancel} label="Sign in">
     <${RejectionNotice} />
     <p>${withCode(nodeRole === "super" ? SOURCE_ON_SUPERS : SOURCE_ELSEWHERE)} Only this tab stores the token.</p>
-    ${
-      !isSecureContext &&
-      html`<${Notice} tone="warn" title="This connection is not encrypted"
-      hint=${"Others on the network can read the token. Use an SSH tunnel, or set `rest.tls_cert` and `rest.tls_key`."} />`
-    }
     <label>Token<input name="token" type="password" autocomplete="off" required /></label>
+    ${!isSecureContext && html`<${PlainHttpQuestion} />`}
   <//>`;
 }
 
