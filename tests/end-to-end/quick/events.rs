@@ -10,7 +10,7 @@ use cluster::kit::{Process, Site, run_ok, seal_record, start_followers, start_su
 fn take_all_streams(site: &Site) -> Vec<TcpStream> {
     let open = || {
         let mut connection = TcpStream::connect(site.api.trim_start_matches("http://")).unwrap();
-        connection.write_all(b"GET /v1/events?kinds=payout HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
+        connection.write_all(b"GET /v1/events?kinds=payout HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
         let mut status = [0; 12];
         connection.read_exact(&mut status).unwrap();
         status.ends_with(b"200").then_some(connection)

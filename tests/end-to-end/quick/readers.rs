@@ -8,7 +8,7 @@ use cluster::kit::{Site, start_super};
 /// Sends a request as a proxy on this machine does, and returns the status with the open connection.
 fn forward(site: &Site, visitor: u8, path: &str) -> (u16, BufReader<TcpStream>) {
     let mut connection = TcpStream::connect(site.api.trim_start_matches("http://")).unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nhost: a\r\nx-forwarded-for: 198.51.100.{visitor}\r\n\r\n");
+    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nx-forwarded-for: 198.51.100.{visitor}\r\n\r\n");
     connection.write_all(request.as_bytes()).unwrap();
 
     let mut connection = BufReader::new(connection);

@@ -135,6 +135,10 @@ codes! {
         "a page of another origin made the request, or a proxy did not forward the Host header",
         "use the command line, or a page that this node serves; let the proxy send the Host header that it received. \
          A page of an origin in rest.allowed_origins can submit signed records, and nothing else";
+    UnknownHost "unknown_host" 403 "this node does not answer for this host name",
+        "the API listens on loopback, and a website could have pointed its own name at that address",
+        "use an IP address or localhost; or add the proxy's address to rest.trusted_proxies, or on a super put the name \
+         into rest.public_url";
     BadEnvelope "bad_envelope" 400 "the envelope is invalid",
         "the body is not a DSSE envelope with the signatures that its type needs",
         "send {payloadType, payload, signatures: [{keyid, sig}]}, payload and sig in base64, keyid the key in hex";
@@ -213,7 +217,7 @@ codes! {
     Expelled "expelled" 403 "the key is expelled",
         "an operator has expelled this key permanently", "`pingward explain KEY` shows the reason; earned points can still be claimed";
     NotInvited "not_invited" 403 "the network admits only invited nodes",
-        "cluster.admission is `invited`, and the key has no invitation and is not admitted",
+        "cluster.admission requires an invitation, and the key has none and is not admitted",
         "ask an operator for an invitation (`pingward token create follower`), or to run `pingward nodes admit KEY`";
     UnknownInvitation "unknown_invitation" 403 "the invitation is not valid",
         "the invitation has expired, was revoked or was never issued",

@@ -11,6 +11,7 @@ pub mod bodies;
 mod calls;
 pub mod capacity;
 pub mod certificate;
+pub mod hosts;
 pub mod http;
 pub mod http_gate;
 pub mod proxy;

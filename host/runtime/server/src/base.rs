@@ -14,6 +14,7 @@ use net::keys::NodeKey;
 use net::listen::Limits;
 use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
 use net::listen::certificate::ServedCertificate;
+use net::listen::hosts::ServedHosts;
 use net::listen::http::serve_https;
 use net::listen::http_gate::HttpGate;
 use net::network_faults::NetworkFaults;
@@ -191,10 +192,11 @@ impl Base {
         let rest = rest.context("cannot start the REST listener")?;
         let proxies = self.config.trusted_proxies.clone().into();
         let gate = HttpGate::new(proxies, rest_limits(self.descriptors), self.metrics.connections_refused.clone());
+        let hosts = ServedHosts::of_listener(self.rest_address.ip(), self.config.public_url.as_deref());
 
         let router = self.startup_router.clone();
         let routes = Box::new(move || router.for_connection());
-        let served = serve_https(rest, gate, self.access.certificate.clone(), routes, self.tasks.draining());
+        let served = serve_https(rest, gate, hosts, self.access.certificate.clone(), routes, self.tasks.draining());
         self.on_request_runtime(|| self.tasks.spawn("REST", infallible(served)));
 
         // A super raises an alert instead.

@@ -21,6 +21,7 @@ use crate::kit::records::{
 mod closed;
 mod description;
 mod disks;
+mod host_names;
 mod idempotency;
 mod unsealed;
 

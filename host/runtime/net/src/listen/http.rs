@@ -38,6 +38,7 @@ use super::bodies::{AnswerBody, RequestBody};
 use super::calls::{CallPlace, OpenCalls};
 use super::certificate::ServedCertificate;
 use super::half_close::{CurrentRequest, HalfClosable};
+use super::hosts::ServedHosts;
 use super::http_gate::{HttpGate, HttpLimits};
 use super::proxy::ForwardedRequest;
 use super::{CLOSE_WITHIN, accept_all, https};
@@ -86,6 +87,7 @@ pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
 struct Peer {
     address: SocketAddr,
     gate: Arc<HttpGate>,
+    hosts: ServedHosts,
     must_close: CancellationToken,
 }
 
@@ -143,6 +145,9 @@ async fn respond(peer: Option<&Peer>, router: Router, mut request: Request<Body>
     }
 
     if let Some(peer) = peer {
+        if !peer.is_proxy() && !peer.hosts.admits(&request) {
+            return Problem::of(Code::UnknownHost).into_response();
+        }
         peer.identify_client(&mut request);
     }
     router.oneshot(request).await.into_response()
@@ -158,13 +163,15 @@ pub fn serve_http(
     stop: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     let routes = ConnectionRoutes { rest: router, grpc };
-    serve_https(listener, gate, None, Box::new(move || routes.clone()), stop)
+    serve_https(listener, gate, ServedHosts::Any, None, Box::new(move || routes.clone()), stop)
 }
 
-/// Like [`serve_http`], but only over TLS if there is a certificate. `routes` is called for each connection.
+/// Like [`serve_http`], but only for `hosts`, and only over TLS if there is a certificate. `routes` is called for each
+/// connection.
 pub fn serve_https(
     listener: TcpListener,
     gate: Arc<HttpGate>,
+    hosts: ServedHosts,
     certificate: Option<ServedCertificate>,
     routes: Box<dyn Fn() -> ConnectionRoutes + Send + Sync>,
     stop: CancellationToken,
@@ -178,7 +185,7 @@ pub fn serve_https(
 
         limit_unsent(&socket);
         let activity = Activity::new(&gate.limits_for(address.ip()), Some(share.idle_mark()));
-        let peer = Peer { address, gate: Arc::clone(&gate), must_close: must_close.clone() };
+        let peer = Peer { address, gate: Arc::clone(&gate), hosts: hosts.clone(), must_close: must_close.clone() };
         let serving = serve_socket(socket, peer, certificate.clone(), routes(), activity, stopping.clone());
         // Without the box, the task would have room for this large future twice.
         let serving = Box::pin(serving);

@@ -41,7 +41,12 @@ fn connect(bytes_per_s: usize, proxies: TrustedProxies) -> (DuplexStream, JoinHa
     tokio::spawn(carry(from_client, to_node, bytes_per_s));
 
     let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
-    let peer = Peer { address: ([192, 0, 2, 1], 1).into(), gate, must_close: CancellationToken::new() };
+    let peer = Peer {
+        address: ([192, 0, 2, 1], 1).into(),
+        gate,
+        hosts: ServedHosts::Any,
+        must_close: CancellationToken::new(),
+    };
     let activity = Activity::new(&HttpLimits::REST, None);
     let routes = ConnectionRoutes { rest: router(), grpc: Router::new() };
     let serving = serve_stream(activity.clone().meter(node_end), peer, routes, activity, CancellationToken::new());
