@@ -7,6 +7,7 @@ mod files;
 mod lists;
 mod new_keys;
 mod outputs;
+mod plain_http;
 mod values;
 
 use std::path::Path;

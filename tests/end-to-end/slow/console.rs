@@ -8,6 +8,7 @@ mod history;
 mod owners;
 mod proxy;
 pub mod tab;
+mod transport;
 mod visitors;
 
 use std::path::Path;
@@ -146,8 +147,7 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
     tab.see(".card", "points_per_round");
     tab.wait_for("!document.querySelector('main button')");
     tab.click("header button", "Sign in");
-    tab.fill("[name=token]", &"0".repeat(64));
-    tab.press("Enter", "\r");
+    tab.send_token(&"0".repeat(64));
     tab.see("dialog [role=alert]", "token");
     tab.sign_in(&admin_token(data_dir));
     tab.see(".identity", "admin token");

@@ -3,9 +3,9 @@
 use std::process::Command;
 
 use cluster::kit::strikes::assert_no_strike;
-use cluster::kit::{Process, Site, program, until, wait_for_move, wait_for_rounds, wait_for_trusted_round};
-
-use crate::manual::in_own_network;
+use cluster::kit::{
+    Process, Site, in_own_network, program, until, wait_for_move, wait_for_rounds, wait_for_trusted_round,
+};
 
 /// The follower's namespace `home` reaches the super at 10.1.0.1.
 const NETWORK: &str = "

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 
-use cluster::kit::{find_program, program, repository, until};
+use cluster::kit::{find_program, in_network_namespace, program, repository, until};
 use serde_json::Value;
 
-use crate::manual::{Shell, blocks, in_network_namespace};
+use crate::manual::{Shell, blocks};
 
 const FRESH: [&str; 3] = ["mirror-1", "mirror-2", "mirror-3"];
 /// Members that answer pings, with their options for `join` and the reason why they fail.

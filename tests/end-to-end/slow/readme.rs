@@ -18,12 +18,12 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use cluster::kit::{program, repository, until};
+use cluster::kit::{in_network_namespace, program, repository, until};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::manual::{Block, Shell, blocks, in_network_namespace};
+use crate::manual::{Block, Shell, blocks};
 
 /// The pages in the order of the test. The last one replaces the cluster with a restored one.
 const PAGES: &[&str] = &[

@@ -3,11 +3,11 @@
 use std::fs::{self, File};
 use std::process::Command;
 
-use cluster::kit::{Process, Site, get, request, seal_record, start_super, try_get, until, wait_until_paid};
+use cluster::kit::{
+    Process, Site, get, in_network_namespace, request, seal_record, start_super, try_get, until, wait_until_paid,
+};
 use local::disk_space::Space;
 use serde_json::Value;
-
-use crate::manual::in_network_namespace;
 
 /// Environment variable of the test process that may mount disks.
 const ENTERED: &str = "SMALL_DISKS_OWN_MOUNTS";

@@ -42,8 +42,7 @@ fn visitors_and_operators_pass_a_proxy_with_a_password() {
     tab.see("[role=status]", "Live");
     tab.open(&api, "operators");
     tab.click("header button", "Sign in");
-    tab.fill("[name=token]", "mistyped");
-    tab.press("Enter", "\r");
+    tab.send_token("mistyped");
     tab.see("[role=alert]", "token is wrong");
     tab.sign_in(token.trim());
     tab.see("td", "ada");

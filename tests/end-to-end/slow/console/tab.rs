@@ -102,9 +102,16 @@ impl Tab {
     /// Fills in the open form of the sign-in.
     #[track_caller]
     pub fn sign_in(&mut self, token: &str) {
+        self.send_token(token);
+        self.see("header button", "Sign out");
+    }
+
+    /// Submits the open form of the sign-in, and agrees to plain HTTP.
+    #[track_caller]
+    pub fn send_token(&mut self, token: &str) {
+        self.wait_for(&format!("({}.checked = true)", element("[name=allow_http]", "")));
         self.fill("[name=token]", token);
         self.press("Enter", "\r");
-        self.see("header button", "Sign out");
     }
 
     /// Confirms the open dialog once it shows the preview.

@@ -10,7 +10,8 @@ use anyhow::{Context as _, Result, ensure};
 use api::view::NodeDetail;
 use api::view::explanation::Explanation;
 use cluster::kit::{
-    Site, get, member_key, request, run, send_request, try_get, wait_for_rounds, wait_for_standing, wait_until_paid,
+    Site, get, in_own_network, member_key, request, run, send_request, try_get, wait_for_rounds, wait_for_standing,
+    wait_until_paid,
 };
 use cluster::supers::FAKETIME;
 
@@ -19,7 +20,6 @@ use super::eventually;
 use super::lab::Role::{Leader, Other, Witness};
 use super::lab::{Lab, NETWORK};
 use super::web::Fault;
-use crate::manual::in_own_network;
 
 struct NodeCause {
     node: &'static str,

@@ -4,10 +4,9 @@ use std::process::Command;
 
 use cluster::kit::strikes::{STRICT, assert_no_strike};
 use cluster::kit::{
-    Process, Site, get, program, request, start_followers, try_get, until, wait_for_rounds, wait_until_paid,
+    Process, Site, get, in_own_network, program, request, start_followers, try_get, until, wait_for_rounds,
+    wait_until_paid,
 };
-
-use crate::manual::in_own_network;
 
 /// The follower's namespace `home` reaches the cluster at 10.1.0.1 through a router with 256 kbit/s and a queue of 4 s.
 /// The test reaches the follower's API at 10.1.2.2 over a link of its own. Reno fills every queue.

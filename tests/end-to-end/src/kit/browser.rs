@@ -13,8 +13,11 @@ use serde_json::{Value, json};
 
 use super::{find_program, try_until};
 
-/// The only host that the browser reaches. It stands for 127.0.0.1, but pages get none of the privileges of loopback.
-pub const HOST: &str = "node.test";
+/// The host at which the browser opens pages. It stands for 127.0.0.1, but pages get none of the privileges of loopback.
+/// It is an address, because a node on loopback refuses names that it does not know.
+pub const HOST: &str = "192.0.2.1";
+/// The name of a website that leads to 127.0.0.1, as after DNS rebinding.
+pub const REBOUND_HOST: &str = "website.test";
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// Starts Chromium, which reads commands from descriptor 3, and answers on descriptor 4. As root, it would raise its
 /// priority above that of the nodes, and make their rounds suspect. So it loses that capability where possible.
@@ -43,13 +46,14 @@ pub struct Browser {
 impl Browser {
     pub fn start(chromium: &Path) -> Result<Self> {
         let profile = tempfile::tempdir()?;
+        let to_loopback = [HOST, REBOUND_HOST, "localhost"].map(|host| format!("MAP {host} 127.0.0.1, "));
         let mut child = Command::new("sh")
             .args(["-c", LAUNCHER])
             .arg(chromium)
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run"])
             .args(["--disable-background-networking", "--disable-component-update", "--disable-sync"])
             .args(["--remote-debugging-pipe", "--no-proxy-server", "--no-startup-window", "--window-size=1280,900"])
-            .arg(format!("--host-resolver-rules=MAP {HOST} 127.0.0.1, MAP * ~NOTFOUND"))
+            .arg(format!("--host-resolver-rules={}MAP * ~NOTFOUND", to_loopback.concat()))
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .env("HOME", profile.path())
             .process_group(0)
