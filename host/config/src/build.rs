@@ -38,6 +38,7 @@ impl Config {
             connect_port: 0,
             policies: policies(&values),
             default_policies: policies(&values),
+            settings: Settings::of_new_cluster(),
             ..defaults
         }
     }
@@ -112,6 +113,7 @@ fn derive(values: &mut Values) -> Config {
 /// Applies the cluster settings to the defaults, in the order of the table. The ping timeout is checked against the
 /// interval, so the interval must be set first.
 fn apply_settings(values: &mut Values, config: &mut Config) {
+    config.settings = Settings::of_new_cluster();
     for entry in schema().iter().filter(|entry| entry.scope == Scope::Cluster) {
         let Some(text) = values.configured(&entry.name).map(|(value, _)| value.to_bare_string()) else { continue };
         match config.settings.set(&entry.name, &text) {

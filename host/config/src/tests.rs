@@ -38,7 +38,7 @@ fn a_role_is_the_only_required_key() {
     assert_eq!(config.key_file, Path::new("lab/node.key"));
     assert_eq!(config.grpc.to_string(), "127.0.0.1:7001");
     assert_eq!(config.rest.to_string(), "127.0.0.1:8080");
-    assert_eq!(config.settings, Settings::default());
+    assert_eq!(config.settings, Settings::of_new_cluster());
     assert!(config.supers.is_empty() && config.configured_settings.is_empty() && config.warnings.is_empty());
 
     let ban = &config.policies[&Slot::Ban];

@@ -43,6 +43,7 @@ mod listed;
 mod log_and_shutdown;
 mod maintenance;
 mod memory;
+mod new_cluster;
 mod orchestration;
 mod outputs;
 mod owners;

@@ -191,10 +191,14 @@ pub struct GroupStatus {
     pub validators_connected: Option<usize>,
     /// The checks of services; null if `checks.mode` is `off`.
     pub service_checks: Option<ChecksStatus>,
-    /// Whether a new follower needs an invitation or an admission: `cluster.admission` is `invited`.
+    /// Whether a new follower on another machine needs an invitation or an admission: `cluster.admission` is not `open`.
     #[serde(default)]
     #[schema(required = true)]
     pub closed: bool,
+    /// Whether a new follower that connects over loopback needs neither: `cluster.admission` is not `invited`.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub admits_loopback: bool,
     /// The supers of the group that proposed forged requests in the last 7 days, the latest first.
     #[serde(default)]
     #[schema(required = true)]

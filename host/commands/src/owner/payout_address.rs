@@ -18,7 +18,7 @@ use crate::text::{field, note};
 /// has one, otherwise the node's key. With --owner-key and no node, all nodes of that owner get the address.
 ///
 /// The checksum of an Ethereum address is tested. Any other address is text for the operator.
-/// Addresses are public, unless the network sets `payouts.hide_addresses`.
+/// Only you and the operators see the address, unless the network has turned `payouts.hide_addresses` off.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward owner payout-address ADDRESS --config node.toml

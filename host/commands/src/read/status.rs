@@ -254,7 +254,8 @@ fn super_rows(group: &GroupStatus) -> Rows {
 
     rows.extend(group.public_url.as_ref().map(|url| ("public URL", field(url))));
     if group.closed {
-        rows.push(("admission", "only invited nodes".into()));
+        let admitted = if group.admits_loopback { "invited nodes, and any on loopback" } else { "only invited nodes" };
+        rows.push(("admission", admitted.into()));
     }
 
     for forgery in &group.forgeries {

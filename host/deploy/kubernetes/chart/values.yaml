@@ -84,9 +84,9 @@ validators:
 # Followers are a release of their own, with `supers.replicas: 0`.
 followers:
   replicas: 0
-  # Either the output of `pingward token create follower`, which is not secret …
+  # Either the output of `pingward token create follower --uses N`. It is secret: pass it with --set-file …
   joinToken: ""
-  # … or the supers of the cluster `clusterId`, each `HOST:PORT` or `KEY@HOST:PORT`.
+  # … or, in an open network, the supers of the cluster `clusterId`, each `HOST:PORT` or `KEY@HOST:PORT`.
   supers: []
   config: {}
   storage:

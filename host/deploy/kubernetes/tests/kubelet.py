@@ -62,7 +62,12 @@ class Pod:
         self.folder = Path(tempfile.mkdtemp(dir=cluster.folder))
         self.env = {}
         for entry in self.container["env"]:
-            field = entry.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+            source = entry.get("valueFrom", {})
+            if secret := source.get("secretKeyRef"):
+                encoded = cluster.objects["Secret", secret["name"]]["data"][secret["key"]]
+                self.env[entry["name"]] = base64.b64decode(encoded).decode()
+                continue
+            field = source.get("fieldRef", {}).get("fieldPath")
             self.env[entry["name"]] = name if field == "metadata.name" else self.expand(entry["value"])
         for claim in owner["volumeClaimTemplates"]:
             volume = cluster.folder / f"{claim['metadata']['name']}-{name}"

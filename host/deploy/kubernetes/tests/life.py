@@ -4,11 +4,12 @@ import base64
 import json
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from generate import FOLDER
+from generate import FOLDER, PROGRAM, run
 from helm import render
 from kubelet import Cluster
 
@@ -74,9 +75,20 @@ def change_a_setting_and_a_policy_without_a_restart():
     read("/v1/policies", lambda it: "321" in str(it["slots"]["reward"]["active"]["config"]))
 
 
+def refuse_a_stranger_and_invite_with_a_plain_token():
+    folder = cluster.folder / "stranger"
+    run(PROGRAM, "init", "--role", "follower", "--dir", folder, "--super", f"{first_super().ip}:7001")
+    report = subprocess.run([PROGRAM, "doctor"], cwd=folder, capture_output=True, text=True).stdout
+    assert "admits only invited nodes" in report and "ask the operator for a join token" in report, report
+    assert json.loads(first_super().exec("token create follower --json"))["uses"] == 1
+
+
 def install_followers_by_token_and_by_address():
-    token, address = first_super().exec("token create follower"), first_super().env["PINGWARD_LISTEN__ADVERTISE"]
+    token = first_super().exec("token create follower --uses 1")
+    address = first_super().env["PINGWARD_LISTEN__ADVERTISE"]
     for release, way in ("token", {"joinToken": token}), ("address", {"supers": [address]}):
+        if release == "address":
+            first_super().exec("cluster set cluster.admission open --yes")
         values, name = {"supers": {"replicas": 0}, "followers": {"replicas": 1, **way}}, f"{release}-follower-0"
         upgrade(values, release)
         values["followers"]["config"] = {"notify": {"kinds": ["banned"]}, "follower": {"address": "$(POD_NAME)"}}
@@ -129,6 +141,7 @@ LIFE = [
     lose_all_pods_and_swap_their_addresses,
     mount_a_volume_that_gives_the_group_access,
     change_a_setting_and_a_policy_without_a_restart,
+    refuse_a_stranger_and_invite_with_a_plain_token,
     install_followers_by_token_and_by_address,
     roll_out_an_image_and_a_volume_with_policies,
     lose_the_volume_of_the_first_super,

@@ -1,5 +1,6 @@
 """Checks what the chart renders, and which values it refuses."""
 
+import base64
 import tempfile
 import tomllib
 import unittest
@@ -35,6 +36,12 @@ class Chart(unittest.TestCase):
         file.write_text(yaml.safe_dump_all(objects))
         for version in "1.27", "1.37":
             run("kubernetes-validate", "--strict", "--kubernetes-version", version, file)
+
+    def test_only_a_secret_has_the_join_token(self):
+        token = "pingward-follower.x"
+        objects = render(followers(joinToken=token + "\n"))
+        self.assertNotIn(token, str(objects))
+        self.assertEqual(base64.b64decode(objects["Secret", "ward-follower-token"]["data"]["token"]).decode(), token)
 
     def test_config_and_rules_arrive_unchanged(self):
         objects, file = render(ALL_OPTIONS), self.folder / "node.toml"

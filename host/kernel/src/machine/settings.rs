@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::base::limits::{OPEN_BATCHES, REASON_BYTES};
 use crate::checks::CheckMode;
 use crate::checks::exchange::CLIENT_TIMEOUT_MS;
-use crate::members::admission::ADMISSION_NAMES;
+use crate::members::admission::AdmissionMode;
 use crate::points::address::ADDRESS_FORMS;
 use crate::policies::interface::{FaultKind, LimitSettings};
 use crate::{Feature, VersionRange};
@@ -50,7 +50,8 @@ pub(crate) enum Purpose {
     Period,
     /// A time to answer, which may be at most half the interval.
     Timeout,
-    /// Keeps data private. A restore applies its later value again, because that cannot wait for an admin.
+    /// Keeps data private. A restore applies its later value again, because that cannot wait for an admin. A cluster that
+    /// has stored no value for it keeps nothing private, whatever the default is.
     Privacy,
     /// Limits a policy, which has this fault if it exceeds the limit.
     Limit(FaultKind),
@@ -60,6 +61,11 @@ impl SettingKey {
     /// The feature that introduced the key. Supers of earlier releases refuse to change it.
     pub const fn feature(&self) -> Feature {
         self.feature
+    }
+
+    /// The value of a cluster that has stored none. It must never change, or an upgrade would change that cluster.
+    const fn unstored(&self) -> u64 {
+        unstored(self.purpose, self.default)
     }
 
     /// A value as people write it.
@@ -84,6 +90,10 @@ impl SettingKey {
             ([], false, _) => text.replace('_', "").parse().map_err(|_| expected("a whole number".into())),
         }
     }
+}
+
+const fn unstored(purpose: Option<Purpose>, default: u64) -> u64 {
+    if matches!(purpose, Some(Purpose::Privacy)) { 0 } else { default }
 }
 
 macro_rules! settings {
@@ -117,6 +127,11 @@ macro_rules! settings {
                 },)*
             ];
 
+            /// The defaults, for rounds of the default length.
+            pub fn of_new_cluster() -> Self {
+                Self { $($field: $default,)* accept_versions: default_versions() }
+            }
+
             /// The value of a key; `None` if the key is unknown.
             pub fn number(&self, name: &str) -> Option<u64> {
                 match name { $($name => Some(self.$field),)* _ => None }
@@ -136,9 +151,14 @@ macro_rules! settings {
             }
         }
 
+        /// The settings of a cluster that has stored no values, and of simulations: an open network. A new cluster has
+        /// those of [`Settings::of_new_cluster`].
         impl Default for Settings {
             fn default() -> Self {
-                Self { $($field: $default,)* accept_versions: default_versions() }
+                Self {
+                    $($field: unstored(settings!(@purpose $(Purpose::$purpose $((FaultKind::$fault))?)?), $default),)*
+                    accept_versions: default_versions(),
+                }
             }
         }
     };
@@ -148,7 +168,7 @@ macro_rules! settings {
     (@bool $other:ident) => { false };
     (@words check_mode) => { &CheckMode::NAMES };
     (@words address_form) => { &ADDRESS_FORMS };
-    (@words admission) => { &ADMISSION_NAMES };
+    (@words admission) => { &AdmissionMode::NAMES };
     (@words $other:ident) => { &[] };
 }
 
@@ -212,9 +232,9 @@ settings! {
     54 maintenance_minutes: "guardrails.maintenance_minutes", OwnerRequests, number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
     55 checks_mode: "checks.mode", Checks, check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
     56 checks_timeout_ms: "checks.timeout_ms", Checks, number as Timeout, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 10,000; at most half the interval";
-    57 admission: "cluster.admission", Admission, admission as Privacy, 0, 1, 0, "who may become a member: any key (`open`), or only one that an operator has invited or admitted (`invited`)";
+    57 admission: "cluster.admission", Admission, admission as Privacy, 0, 2, 2, "who may become a member: any key (`open`), only one that an operator has invited or admitted (`invited`), or also a follower that connects over loopback (`local`)";
     58 payout_addresses: "payouts.addresses", PayoutAddressSettings, address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
-    59 hide_payout_addresses: "payouts.hide_addresses", PayoutAddressSettings, switch as Privacy, 0, 1, 0, "show a payout address only to operators, and to the key of its node or owner";
+    59 hide_payout_addresses: "payouts.hide_addresses", PayoutAddressSettings, switch as Privacy, 0, 1, 1, "show a payout address only to operators, and to the key of its node or owner";
 }
 
 fn default_versions() -> VersionRange {
@@ -275,6 +295,7 @@ impl core::error::Error for SettingError {}
 impl Settings {
     /// Name of the only key whose value is a text.
     pub const ACCEPT_VERSIONS: &'static str = "cluster.accept_versions";
+    pub const ADMISSION: &'static str = "cluster.admission";
 
     pub(crate) fn keys_for(purpose: Purpose) -> impl Iterator<Item = &'static SettingKey> {
         Self::KEYS.iter().filter(move |key| key.purpose == Some(purpose))
@@ -383,6 +404,19 @@ impl Settings {
     /// The value of `checks.mode`. [`State::check_mode`](crate::State::check_mode) is the one that applies.
     pub const fn check_mode(&self) -> CheckMode {
         CheckMode::from_number(self.checks_mode)
+    }
+
+    /// The value of `cluster.admission`. [`State::admission_mode`](crate::State::admission_mode) is the one that applies.
+    pub const fn admission_mode(&self) -> AdmissionMode {
+        AdmissionMode::from_number(self.admission)
+    }
+
+    /// Whether a key with [`Purpose::Privacy`] protects more here than in `other`.
+    pub(crate) fn is_more_private(&self, name: &str, other: &Self) -> bool {
+        if name == Self::ADMISSION {
+            return self.admission_mode() > other.admission_mode();
+        }
+        self.number(name) > other.number(name)
     }
 
     /// The effective time limit of a check, ms. If the setting is 0, this is a quarter of the interval, at most 10 s.

@@ -15,16 +15,41 @@ use crate::base::format::pluralize;
 use crate::base::limits::{INVITATION_USES, KEY_STATUSES};
 use crate::checks::service::Endpoint;
 use crate::members::owner::key::OwnerKey;
+use crate::members::places::is_loopback;
 use crate::operator::operate::Decision;
 use crate::points::address::PayoutAddress;
 use crate::points::ledger::Wallet;
 use crate::supers::permits::{Permit, TrustedRole};
 use crate::{
-    ChangeSubject, Digest, Effects, Feature, Join, NodeId, Points, Rejection, Reply, RowWrite, Settings, State,
+    ChangeSubject, Digest, Effects, Feature, Ip, Join, NodeId, Points, Rejection, Reply, RowWrite, Settings, State,
 };
 
-/// The names of the values of `cluster.admission`, in the order of their numbers.
-pub const ADMISSION_NAMES: [&str; 2] = ["open", "invited"];
+/// The values of `cluster.admission`, the strictest last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AdmissionMode {
+    Open,
+    /// Like `Invited`, except that a follower on loopback needs no invitation.
+    Local,
+    Invited,
+}
+
+impl AdmissionMode {
+    /// The names in the order of their stored numbers.
+    pub const NAMES: [&str; 3] = ["open", "invited", "local"];
+
+    pub(crate) const fn from_number(number: u64) -> Self {
+        match number {
+            0 => Self::Open,
+            2 => Self::Local,
+            _ => Self::Invited,
+        }
+    }
+
+    /// Whether a follower that connects from this address needs no invitation.
+    fn admits(self, ip: &Ip) -> bool {
+        self == Self::Open || self == Self::Local && is_loopback(ip)
+    }
+}
 
 /// What a new member gets with its admission.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
@@ -128,7 +153,7 @@ impl fmt::Display for AdmissionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotInvited => {
-                f.write_str("this network admits only invited nodes; ask its operator for an invitation")
+                f.write_str("this network admits only invited nodes; ask its operator for a join token")
             }
             Self::UnknownInvitation => {
                 f.write_str("the invitation has expired or was revoked; ask the operator for a new one")
@@ -150,17 +175,22 @@ impl Terms {
 }
 
 impl Settings {
-    pub(crate) const fn is_closed(&self) -> bool {
-        self.admission == 1
+    pub(crate) fn is_closed(&self) -> bool {
+        self.admission_mode() != AdmissionMode::Open
     }
 }
 
 impl State {
-    /// Whether a new key needs an invitation or an admission. A cluster that is created closed is so before it has raised its
-    /// feature level.
-    pub fn is_closed(&self) -> bool {
+    /// The value of `cluster.admission` that applies. A cluster that is created closed is so before it has raised its feature
+    /// level.
+    pub fn admission_mode(&self) -> AdmissionMode {
         // Closing applies at once, since it changes no round; the notice of settings would let in everybody for two more.
-        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).is_closed()
+        self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).admission_mode()
+    }
+
+    /// Whether a new key on another machine needs an invitation or an admission.
+    pub fn is_closed(&self) -> bool {
+        self.admission_mode() != AdmissionMode::Open
     }
 
     /// Whether a payout address is only for operators and its own keys. Like closing, hiding applies at once.
@@ -192,11 +222,12 @@ impl State {
         }
     }
 
-    /// The terms under which a key may join; `None` if it is a member, or has none in an open network. `invitation` is the
-    /// SHA-256 of the secret that the key has shown.
+    /// The terms under which a key may join from `ip`; `None` if it is a member, or needs no invitation and has none.
+    /// `invitation` is the SHA-256 of the secret that the key has shown.
     pub fn check_admission(
         &self,
         key: &NodeId,
+        ip: &Ip,
         invitation: Option<Digest>,
         now_ms: u64,
     ) -> Result<Option<&Terms>, AdmissionError> {
@@ -210,8 +241,8 @@ impl State {
             // The node has chosen its invitation, so an admission of its key cannot give it another owner.
             (Some(Ok(terms)), _) | (_, Some(KeyStatus::Admitted(terms))) => Ok(Some(terms)),
             (Some(Err(error)), _) => Err(error),
-            (None, _) if self.is_closed() => Err(AdmissionError::NotInvited),
-            (None, _) => Ok(None),
+            (None, _) if self.admission_mode().admits(ip) => Ok(None),
+            (None, _) => Err(AdmissionError::NotInvited),
         }
     }
 

@@ -107,7 +107,7 @@ impl State {
         if self.is_next_key(&join.node) {
             return Ok(None);
         }
-        self.check_admission(&join.node, join.invitation, self.meta.stamp_ms.max(join.now_ms))
+        self.check_admission(&join.node, &join.ip, join.invitation, self.meta.stamp_ms.max(join.now_ms))
     }
 
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {

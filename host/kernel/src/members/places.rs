@@ -114,7 +114,7 @@ impl State {
     }
 }
 
-fn is_loopback(ip: &Ip) -> bool {
+pub(super) fn is_loopback(ip: &Ip) -> bool {
     match ip {
         Ip::V4([first, ..]) => *first == 127,
         Ip::V6(bytes) => *bytes == [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],

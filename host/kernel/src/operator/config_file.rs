@@ -100,7 +100,7 @@ pub struct FileReading {
 impl FileReading {
     /// A file with these settings and no slots. `configured` has the keys and texts of those that it names.
     pub fn new(node: NodeId, configured: &[(String, String)]) -> Self {
-        let mut settings = Settings::default();
+        let mut settings = Settings::of_new_cluster();
         let mut named = BTreeSet::new();
         for (name, text) in configured {
             if settings.set_unchecked(name, text).is_ok() {

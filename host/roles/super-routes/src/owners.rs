@@ -115,7 +115,7 @@ pub async fn replace_key(State(app): State<App>, request: Request) -> Result<Cha
 
 /// Sets or clears the address to which a node's points are paid out.
 ///
-/// The address is public. If the node has an owner key, only that key may sign, and a change of the owner clears it.
+/// `payouts.hide_addresses` decides who sees the address. If the node has an owner key, only that key may sign, and a change of the owner clears it.
 #[utoipa::path(post, path = "/v1/payout-addresses", tag = "signed",
     request_body(content = Envelope, description = "The payload is a PayoutAddressPayload, type application/vnd.pingward.payout-address+json"),
     responses((status = 200, body = Ownership), (status = 400, description = "malformed: for example a wrong checksum"),

@@ -112,7 +112,8 @@ impl SetupService {
             answer.called_back = stored.unwrap_or_else(|| SocketAddr::new(from.ip(), port).to_string());
             answer.has_answered = self.answers_at(node, &answer.called_back).await;
         }
-        answer.not_admitted = self.check_admission(node, &request.get_ref().invitation).await.map(write_admission);
+        let refusal = self.check_admission(node, from.ip().into(), &request.get_ref().invitation).await;
+        answer.not_admitted = refusal.map(write_admission);
 
         if let Some(committed) = self.group.committed_replicas() {
             (answer.replicas_at, answer.replicas) = committed;
@@ -138,11 +139,11 @@ impl SetupService {
     }
 
     /// Why a follower's hello would be refused; `None` if it would not, or if this super cannot tell. Uses up nothing.
-    async fn check_admission(&self, node: NodeId, secret: &[u8]) -> Option<AdmissionError> {
+    async fn check_admission(&self, node: NodeId, ip: kernel::Ip, secret: &[u8]) -> Option<AdmissionError> {
         let invitation = (!secret.is_empty()).then(|| Digest::of(secret));
         let check = || {
             let now_ms = self.group.now_ms();
-            self.group.read(|state| state.check_admission(&node, invitation, now_ms).err())
+            self.group.read(|state| state.check_admission(&node, &ip, invitation, now_ms).err())
         };
 
         let error = check()?;

@@ -43,9 +43,9 @@ pub enum Token {
 ///
 /// A token for a super or a validator is a secret, admits one node, and expires.
 ///
-/// In an open network, a token for followers only names the cluster and its supers: you can publish it, and any number
-/// of nodes can use it. In a closed network, or with --uses, --class, --owner or --endpoint, it is an invitation: a
-/// secret that admits a number of followers, and expires.
+/// A token for followers is an invitation: a secret that admits one follower, or as many as --uses says, and expires.
+/// If its followers need no invitation, the token only names the cluster and its supers, and any number of nodes can use
+/// it. That is so in an open network, and by default while all supers are on loopback.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward token create follower --config super-1/node.toml
@@ -112,7 +112,7 @@ impl Create {
         }
 
         check_output_keeps_token()?;
-        let is_closed = role == Role::Follower && is_closed(&connection.node_api_with_any_rights()?).await?;
+        let is_closed = role == Role::Follower && needs_invitation(&connection.node_api_with_any_rights()?).await?;
         let permit_role = match role.trusted() {
             Some(TrustedRole::Super) => Some(PermitRole::Super),
             Some(TrustedRole::Validator) => Some(PermitRole::Validator),
@@ -137,11 +137,21 @@ impl Create {
         let mut permit = None;
         if let Some(permit_role) = permit_role {
             token.secret = new_secret().map_err(|error| Failure::plain(format!("cannot get random bytes: {error}")))?;
-            let TermsOptions { class, owner, endpoint, server_name } = terms;
+            let TermsOptions { class, owner, endpoint, server_name, publicity } = terms;
             let digest = Digest::of(&token.secret).to_string();
             let valid_ms = valid_for.unwrap_or(DEFAULT_VALID_MS);
-            let body =
-                IssuePermit { digest, role: permit_role, valid_ms, uses, class, owner, endpoint, server_name, reason };
+            let body = IssuePermit {
+                digest,
+                role: permit_role,
+                valid_ms,
+                uses,
+                class,
+                owner,
+                endpoint,
+                server_name,
+                declare_public: publicity.declare_public,
+                reason,
+            };
             api.send(Method::POST, "/v1/permits", &body).await?;
 
             let issued = permit.insert(find_permit(&api, &body.digest).await?);
@@ -149,14 +159,13 @@ impl Create {
             token.expires_ms = Some(issued.expires_ms);
         }
 
-        if invites && !is_closed {
-            note(
-                "this network is open, so others can join too; `pingward cluster set cluster.admission invited` closes it",
-            );
-        }
         if token.supers.iter().all(is_local) {
             note(
                 "warning: the token works only on this machine; for others, set listen.grpc, listen.rest and listen.advertise of the supers",
+            );
+        } else if invites && !is_closed {
+            note(
+                "this network is open, so others can join too; `pingward cluster set cluster.admission invited` closes it",
             );
         }
         note("on the new node, run: pingward join TOKEN");
@@ -190,9 +199,14 @@ impl Revoke {
     }
 }
 
-/// Only supers report this, so other nodes make public tokens.
-async fn is_closed(api: &ApiClient) -> Result<bool, Failure> {
-    Ok(api.read::<Status>("/v1/status").await?.group.is_some_and(|group| group.closed))
+/// Whether a follower that dials the supers' addresses is refused without an invitation.
+async fn needs_invitation(api: &ApiClient) -> Result<bool, Failure> {
+    let directory = read_directory(api).await?;
+    let is_on_loopback = directory.super_addresses().iter().all(is_local);
+    Ok(match api.read::<Status>("/v1/status").await?.group {
+        Some(group) => group.closed && !(is_on_loopback && group.admits_loopback),
+        None => directory.closed && !is_on_loopback,
+    })
 }
 
 fn issued_text(permit: &PermitView) -> String {
@@ -216,16 +230,18 @@ fn list_text(answer: &Permits) -> String {
 
 /// A token without a permit.
 async fn public_token(api: &ApiClient, role: Role) -> Result<JoinToken, Failure> {
-    let envelope = api.get("/v1/directory").await?.to_string();
-    let token = Directory::open(envelope.as_bytes()).ok().and_then(|(directory, _)| {
-        let cluster = directory.cluster.parse().ok()?;
-        let supers = directory.super_addresses();
-        Some(JoinToken { role, cluster, supers, secret: Vec::new(), expires_ms: None })
-    });
+    let directory = read_directory(api).await?;
+    let cluster = directory.cluster.parse().map_err(|_| no_directory(api))?;
+    Ok(JoinToken { role, cluster, supers: directory.super_addresses(), secret: Vec::new(), expires_ms: None })
+}
 
-    token.ok_or_else(|| {
-        Failure::new("the node has no valid list of supers", "ask a super of the cluster").at(api.address())
-    })
+async fn read_directory(api: &ApiClient) -> Result<Directory, Failure> {
+    let envelope = api.get("/v1/directory").await?.to_string();
+    Directory::open(envelope.as_bytes()).map(|(directory, _)| directory).map_err(|_| no_directory(api))
+}
+
+fn no_directory(api: &ApiClient) -> Failure {
+    Failure::new("the node has no valid list of supers", "ask a super of the cluster").at(api.address())
 }
 
 async fn find_permit(api: &ApiClient, digest: &str) -> Result<PermitView, Failure> {

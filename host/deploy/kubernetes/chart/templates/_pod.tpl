@@ -96,7 +96,7 @@ env:
   {{- end }}
   {{- if .values.joinToken }}
   - name: PINGWARD_JOIN_TOKEN
-    value: {{ trim .values.joinToken | quote }}
+    valueFrom: {secretKeyRef: {name: {{ include "pingward.setName" . }}-token, key: token}}
   # `join` writes node.toml only once. Variables also apply after an upgrade.
   {{- range $section, $keys := include "pingward.config" . | fromJson }}
   {{- range $key, $value := $keys }}

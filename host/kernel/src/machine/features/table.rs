@@ -400,7 +400,7 @@ features! {
     LastBans = 14,
 
     // Release 0.16.0
-    /// No default pays twice, or pays what nobody chose: a close names the last payout, and only chosen policies decide.
+    /// Safe defaults: a close names the last payout, only chosen policies decide, and `cluster.admission` can be `local`.
     SafeDefaults = 15,
 }
 

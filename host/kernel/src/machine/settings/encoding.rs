@@ -1,7 +1,8 @@
 //! The stored form of the settings: a CBOR array in which each key has a fixed position. Unused positions are null.
 //!
-//! A key that release 0.1.0 did not have is null too while it has its default. Supers of different releases therefore
-//! store the same bytes, and old rows get the default. So the default of such a key must never change.
+//! A key that release 0.1.0 did not have is null too while it has the value that old rows get. Supers of different
+//! releases therefore store the same bytes. That value is the default, except for a key that keeps data private. So only
+//! the default of such a key may change.
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
@@ -22,7 +23,7 @@ impl<C> Encode<C> for Settings {
         e.array(VERSIONS_POSITION + 1)?;
         for position in 0..VERSIONS_POSITION {
             e.encode(SettingKey::at(position).and_then(|key| {
-                self.number(key.name).filter(|value| key.feature() == Feature::Original || *value != key.default)
+                self.number(key.name).filter(|value| key.feature() == Feature::Original || *value != key.unstored())
             }))?;
         }
         e.encode(&self.accept_versions)?.ok()
@@ -50,6 +51,7 @@ impl<'b, C> Decode<'b, C> for Settings {
 #[cfg(test)]
 mod tests {
     use alloc::collections::BTreeSet;
+    use alloc::vec::Vec;
 
     use super::*;
 
@@ -62,6 +64,21 @@ mod tests {
             assert!(positions.insert(key.position), "{} has the position of another key", key.name);
             assert!(names.insert(key.name), "{} has two rows", key.name);
         }
+    }
+
+    #[test]
+    fn a_null_means_an_open_network_and_a_new_cluster_stores_its_values() {
+        let stored = |settings: &Settings| {
+            let bytes = minicbor::to_vec(settings).unwrap();
+            let mut decoder = Decoder::new(&bytes);
+            decoder.array().unwrap();
+            let values: Vec<Option<u64>> = (0..VERSIONS_POSITION).map(|_| decoder.decode().unwrap()).collect();
+            let read = decode::<Settings>(&bytes).unwrap();
+            let words = ["cluster.admission", "payouts.hide_addresses"].map(|key| read.value(key).unwrap());
+            ([values[57], values[59]], words)
+        };
+        assert_eq!(stored(&Settings::default()), ([None, None], ["open".into(), "false".into()]));
+        assert_eq!(stored(&Settings::of_new_cluster()), ([Some(2), Some(1)], ["local".into(), "true".into()]));
     }
 
     #[test]

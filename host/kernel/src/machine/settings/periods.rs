@@ -7,7 +7,7 @@ use super::{Purpose, Settings};
 const MAX_PERIOD_MS: u64 = 6 * 3_600_000;
 
 impl Settings {
-    /// The defaults for rounds of this length.
+    /// The settings of a simulation with rounds of this length.
     pub fn for_interval(interval_ms: u64) -> Self {
         let default = Self::default();
         let mut settings = Self { interval_ms, ..default.clone() };

@@ -73,7 +73,7 @@ fn each_key_keeps_its_position_and_its_level() {
 #[test]
 fn no_key_gains_a_word() {
     let words: Vec<_> = Settings::KEYS.iter().map(|key| key.words).filter(|words| !words.is_empty()).collect();
-    let pinned: [&[&str]; 3] = [&["off", "observe", "enforce"], &["open", "invited"], &["any", "ethereum"]];
+    let pinned: [&[&str]; 3] = [&["off", "observe", "enforce"], &["open", "invited", "local"], &["any", "ethereum"]];
     assert_eq!(words, pinned, "earlier releases refuse a new word, so `settings_with` must ask for its feature");
 }
 
@@ -102,7 +102,7 @@ fn each_key_keeps_its_purpose() {
 
 #[test]
 fn defaults_are_within_their_own_bounds_and_fit_together() {
-    let settings = Settings::default();
+    let settings = Settings::of_new_cluster();
     settings.check().unwrap();
     for key in Settings::KEYS {
         assert!(key.default == 0 || (key.min..=key.max).contains(&key.default), "{}", key.name);

@@ -43,6 +43,47 @@ fn closing_keeps_the_members_and_refuses_strangers_at_once() {
 }
 
 #[test]
+fn a_new_cluster_admits_a_follower_from_another_machine_only_with_an_invitation() {
+    let mut world = World::create(Settings::of_new_cluster(), &[]);
+    world.invite("one", 1, Terms::default()).unwrap();
+    let mut join = |number, ip: &str, secret: Option<&str>| {
+        let ip = ip.parse::<core::net::IpAddr>().unwrap().into();
+        let invitation = secret.map(|secret| Digest::of(secret.as_bytes()));
+        world.apply(Command::Join(Join { node: id(number), ip, invitation, ..world.join("n") })).reply.err()
+    };
+
+    for (number, ip) in (1..).zip(["127.0.0.1", "127.8.9.10", "::1", "::ffff:127.0.0.1"]) {
+        assert_eq!(join(number, ip, None), None, "{ip}");
+    }
+    for ip in ["10.0.0.2", "192.0.2.1", "fd00::2", "::ffff:10.0.0.2"] {
+        assert_eq!(join(9, ip, None), Some(Rejection::Admission(AdmissionError::NotInvited)), "{ip}");
+    }
+    assert_eq!(join(9, "10.0.0.2", Some("one")), None);
+    assert!(world.state.may_read_records(&id(9)) && !world.state.may_read_records(&id(10)));
+}
+
+#[test]
+fn invited_refuses_loopback_too() {
+    let mut world = World::closed(&[]);
+    let join = Join { node: id(2), ip: Ip::V4([127, 0, 0, 1]), ..world.join("n") };
+    assert_eq!(world.apply(Command::Join(join)).reply, refused(AdmissionError::NotInvited));
+}
+
+/// A super of the previous release has refused the word, and its history must replay.
+#[test]
+fn local_needs_its_feature_even_with_one_super() {
+    let local =
+        Operation::ChangeSettings(vec![SettingChange { key: "cluster.admission".into(), value: "local".into() }]);
+    let mut world = World::at_level(Feature::LastBans.level(), Settings::default(), &[]);
+    assert!(matches!(world.operate("", local.clone()).reply, Err(Rejection::Setting { .. })));
+
+    world.apply(Command::RaiseLevel(crate::RaiseLevel { level: FeatureLevel::NEWEST, now_ms: world.now_ms }));
+    assert!(!world.state.is_closed() && !world.state.hides_payout_addresses(), "an upgrade changes neither setting");
+    world.operate("", local).reply.unwrap();
+    assert_eq!(world.state.admission_mode(), AdmissionMode::Local);
+}
+
+#[test]
 fn an_invitation_admits_its_number_of_keys_with_its_terms_until_it_ends() {
     let mut world = World::closed(&[1]);
     world.invite("two", 2, Terms { class: 3, owner: Some(id(50)), endpoint: None }).unwrap();

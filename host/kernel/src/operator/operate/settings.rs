@@ -4,6 +4,7 @@ use alloc::string::ToString;
 
 use super::Decision;
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
+use crate::members::admission::AdmissionMode;
 use crate::{
     ChangeLogEntry, ChangeSubject, Effects, Feature, Rejection, Reply, RoundId, SettingChange, SettingError, Settings,
     State, VersionRange,
@@ -35,6 +36,12 @@ impl State {
                 return Err(refused(&change.key, SettingError::Conflict { text }));
             }
             next.set_unchecked(&change.key, &change.value).map_err(|error| refused(&change.key, error))?;
+
+            let is_local = change.key == Settings::ADMISSION && next.admission_mode() == AdmissionMode::Local;
+            if is_local && !self.has(Feature::SafeDefaults) {
+                let text = "not all supers know the value `local`; upgrade them first".into();
+                return Err(refused(&change.key, SettingError::Conflict { text }));
+            }
         }
 
         if self.has(Feature::FittedPeriods) {

@@ -433,13 +433,12 @@ fn is_privacy_setting(change: &SettingChange) -> bool {
     Settings::keys_for(Purpose::Privacy).any(|key| key.name == change.key)
 }
 
-/// A higher version of the approvers, and settings that are more private than their defaults.
+/// A higher version of the approvers, and settings that are more private.
 fn stricter_rules(now: &State, later: &State) -> Vec<Recovery> {
-    let defaults = Settings::default().entries();
     let mut steps = changed_rules(now, later);
     steps.retain(|step| {
         if let Recovery::Setting(change) = step {
-            return !defaults.iter().any(|(key, value)| *key == change.key && *value == change.value);
+            return later.latest_settings().is_more_private(&change.key, &now.latest_settings());
         }
         later.next_approvers_version() > now.next_approvers_version()
     });

@@ -98,7 +98,7 @@ pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
 
 /// Explains why a key may not be a member, and the remedy.
 pub fn explain_admission(error: AdmissionError) -> Explanation {
-    const NEW_TOKEN: &str = "ask the operator for an invitation and run `pingward join TOKEN --no-run` in the node's \
+    const NEW_TOKEN: &str = "ask the operator for a join token and run `pingward join TOKEN --no-run` in the node's \
                              folder, or send the operator this node's key for `pingward nodes admit`; a running node \
                              retries automatically";
     let (what, remedy) = match error {

@@ -11,13 +11,11 @@ use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
-use kernel::members::admission::ADMISSION_NAMES;
+use kernel::members::admission::AdmissionMode;
 use kernel::{Feature, Settings};
 
 use crate::commands::operator::change::diff_lines;
 use crate::commands::operator::units::{SettingValue, rounds_for};
-
-const ADMISSION: &str = "cluster.admission";
 
 /// Change a cluster setting
 ///
@@ -100,7 +98,7 @@ impl Set {
         }
 
         let message = |answer: &SettingsChanged| {
-            if key == ADMISSION {
+            if key == Settings::ADMISSION {
                 admission_text(&settings)
             } else {
                 change_text(key, &value, answer) + &diff_lines(&diff)
@@ -138,15 +136,20 @@ fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
 }
 
 fn admission_text(settings: &Settings) -> String {
-    let value = field(&settings.value(ADMISSION));
-    let [_, invited] = ADMISSION_NAMES;
-    let meaning = if value == invited {
-        "the present nodes stay, and a new follower needs an invitation or an admission\n\
-         join tokens without an invitation admit nobody; use `pingward token create follower` or `pingward nodes admit KEY`"
-    } else {
-        "any key can join, unless it was expelled or replaced"
+    const HOW: &str = "join tokens without an invitation admit no such follower; use `pingward token create follower` or \
+                       `pingward nodes admit KEY`";
+    let meaning = match settings.admission_mode() {
+        AdmissionMode::Open => "any key can join, unless it was expelled or replaced".into(),
+        AdmissionMode::Local => {
+            format!(
+                "the present nodes stay, and a new follower on another machine needs an invitation or an admission\n{HOW}"
+            )
+        }
+        AdmissionMode::Invited => {
+            format!("the present nodes stay, and a new follower needs an invitation or an admission\n{HOW}")
+        }
     };
-    format!("{ADMISSION} = {value} from now on: {meaning}")
+    format!("{} = {} from now on: {meaning}", Settings::ADMISSION, field(&settings.value(Settings::ADMISSION)))
 }
 
 #[cfg(test)]
@@ -157,7 +160,8 @@ mod tests {
     fn closing_and_opening_are_explained() {
         let mut settings = Settings::default();
         assert!(admission_text(&settings).starts_with("cluster.admission = open from now on: any key can join"));
-        settings.set(ADMISSION, "invited").unwrap();
+        assert!(admission_text(&Settings::of_new_cluster()).contains("a new follower on another machine needs"));
+        settings.set(Settings::ADMISSION, "invited").unwrap();
         assert!(
             admission_text(&settings).starts_with("cluster.admission = invited from now on: the present nodes stay")
         );

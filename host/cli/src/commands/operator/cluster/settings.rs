@@ -39,8 +39,10 @@ impl ShowSettings {
         let mut answer = api.get("/v1/settings").await?;
 
         let interval_ms = answer.pointer("/settings/round.interval_ms").and_then(Value::as_u64);
-        let mut defaults = interval_ms.map(Settings::for_interval).unwrap_or_default();
-        defaults.interval_ms = Settings::default().interval_ms;
+        let usual = Settings::of_new_cluster();
+        let mut defaults = Settings { interval_ms: interval_ms.unwrap_or(usual.interval_ms), ..usual.clone() };
+        defaults.fit_periods(&usual, |_| false);
+        defaults.interval_ms = usual.interval_ms;
         if let Some(settings) = answer.get_mut("settings").and_then(Value::as_object_mut) {
             let has_text = |key: &str| self.text.as_ref().is_none_or(|text| key.contains(text.as_str()));
             settings.retain(|key, value| {

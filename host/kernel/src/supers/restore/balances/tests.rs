@@ -143,6 +143,25 @@ fn different_payouts_of_one_name_both_count_and_points_that_both_paid_are_report
 }
 
 #[test]
+fn after_a_fork_the_stricter_admission_applies() {
+    for (in_backup, in_files, applies) in [
+        ("invited", "local", "invited"),
+        ("local", "invited", "invited"),
+        ("open", "local", "local"),
+        ("local", "open", "local"),
+    ] {
+        let (mut backup, mut files) = fork();
+        for (world, value) in [(&mut backup, in_backup), (&mut files, in_files)] {
+            let change = SettingChange { key: "cluster.admission".into(), value: value.into() };
+            world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
+        }
+
+        let settings = restored(&backup, 101, Some(&files)).state.latest_settings();
+        assert_eq!(settings.value("cluster.admission").unwrap(), applies, "{in_backup} and {in_files}");
+    }
+}
+
+#[test]
 fn after_a_fork_the_backups_decisions_stay_and_the_files_add_members_and_protections() {
     let (mut backup, mut files) = fork();
     backup.sign_for(PAYOUT_ADDRESS_TYPE, &[1], 1, 2, r#""address":"bank 2""#);

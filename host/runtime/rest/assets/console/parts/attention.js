@@ -86,10 +86,8 @@ const limitNotice = (limit) => html`
     <a href="#/settings?q=policy_limits">Open the settings</a>
   <//>`;
 
-const noNodeNotice = (isClosed) => html`<${Notice} tone="info" title="No node has joined yet"
-  hint=${`Add a list of servers with \`pingward nodes sync FILE\`, or ${
-    isClosed ? "invite a node with `pingward token create follower`." : "set up a node with `pingward init --role follower --dir follower-1`."
-  }`} />`;
+const noNodeNotice = () => html`<${Notice} tone="info" title="No node has joined yet"
+  hint="Add a list of servers with \`pingward nodes sync FILE\`, or invite a node with \`pingward token create follower\`." />`;
 
 export function Attention({ status }) {
   const isSignedIn = useRole("auditor");
@@ -102,7 +100,7 @@ export function Attention({ status }) {
     ...Object.entries(policies.data?.slots ?? {}).map(faultNotice),
     status.suspect_rounds > 0 && html`<${Suspect} key="suspect" rounds=${status.suspect_rounds} />`,
     objections.data && objectionsNotice(objections.data),
-    status.members === 0 && noNodeNotice(status.closed),
+    status.members === 0 && noNodeNotice(),
   ].filter(Boolean);
   // An empty list is no good news about the network, so it has no colour, and visitors do not see it.
   const none = html`<${Loaded} from=${policies.data ? objections : policies}>

@@ -25,7 +25,7 @@ export default function Activity({ status, query }) {
     count(status.voters, "super"),
     count(status.validators, "validator"),
   ];
-  const closed = status.closed ? ". The network is closed: only invited or admitted nodes can join." : "";
+  const closed = status.closed && !status.admits_loopback ? ". The network is closed: only invited or admitted nodes can join." : "";
   const about = status.cluster
     ? `Cluster ${status.cluster.split("#")[0]}: ${sizes.join(", ")}${closed}`
     : "Not in a cluster yet";

@@ -47,8 +47,9 @@ function Lists() {
 }
 
 export default function Invitations({ status }) {
+  const exception = status.admits_loopback ? ", and those that connect over loopback" : "";
   const state = status.closed
-    ? "The network is closed: only invited or admitted nodes can join."
+    ? `The network is closed: only invited or admitted nodes can join${exception}.`
     : "The network is open: any node can join.";
   const about = html`${state} <a href="#/settings?q=cluster.admission">Show the setting</a>`;
   return html`<${Page} title="Invitations" about=${about} actions=${actionButton(invite, "primary")}>

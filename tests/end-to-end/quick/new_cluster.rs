@@ -1,0 +1,75 @@
+//! A new cluster is closed and hides payout addresses. An older one keeps what it had.
+
+use cluster::kit::formats::start_in_cluster_of_four;
+use cluster::kit::{Site, get, run_ok, start_followers, start_super, wait_for_rounds, wait_until_paid};
+use serde_json::{Value, json};
+
+const KEYS: [&str; 2] = ["cluster.admission", "payouts.hide_addresses"];
+const ACCOUNT: &str = "DE89370400440532013000";
+
+fn in_cluster(site: &Site) -> Value {
+    let settings = get(&site.api, "/v1/settings");
+    KEYS.map(|key| settings["settings"][key].clone()).into()
+}
+
+fn json_of(site: &Site, arguments: &[&str]) -> Value {
+    serde_json::from_str(&site.run_ok(&[arguments, &["--json"]].concat())).unwrap()
+}
+
+#[test]
+fn a_new_cluster_has_the_private_values_as_its_defaults() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    assert_eq!(in_cluster(&site), json!(["local", true]));
+
+    let shown = json_of(&site, &["config", "show"]);
+    assert_eq!(KEYS.map(|key| shown[key]["json"].clone()), [json!("local"), json!(true)]);
+    let changed = site.run_ok(&["cluster", "settings", "--changed"]);
+    assert!(KEYS.iter().all(|key| !changed.contains(key)), "{changed}");
+
+    // On loopback, any number of followers can use one token.
+    assert_eq!(json_of(&site, &["token", "create", "follower"])["uses"], Value::Null);
+    site.run_ok(&["cluster", "set", "cluster.admission=invited"]);
+    assert_eq!(json_of(&site, &["token", "create", "follower"])["uses"], 1);
+}
+
+#[test]
+fn a_visitor_reads_no_payout_address_and_its_owner_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let followers = start_followers(&site, folder.path(), 1);
+    let (follower, _) = &followers[0];
+    wait_until_paid(&site.api, &follower.name);
+    follower.run_ok(&["owner", "payout-address", ACCOUNT, "--api", &site.api]);
+
+    assert_eq!(get(&site.api, &format!("/v1/nodes/{}", follower.name))["payout_address"], "hidden");
+    let visitor = run_ok(folder.path(), &["nodes", "--json", "--api", &site.api]);
+    assert!(!visitor.contains(ACCOUNT), "{visitor}");
+    for reader in [follower, &site] {
+        let nodes = reader.run_ok(&["nodes", "--json", "--config", "node.toml"]);
+        assert!(nodes.contains(ACCOUNT), "{}: {nodes}", reader.name);
+    }
+}
+
+#[test]
+fn neither_an_upgrade_nor_a_restore_changes_an_older_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    let upgraded = start_in_cluster_of_four(&site);
+    wait_for_rounds(&site.api, 4);
+    assert_eq!(in_cluster(&site), json!(["open", false]));
+
+    site.run_ok(&["cluster", "backup", "lab.backup"]);
+    upgraded.stop();
+    std::fs::remove_dir_all(site.folder.join("data")).unwrap();
+    site.run_ok(&["cluster", "restore", "lab.backup", "--no-previous"]);
+    let _restored = site.start();
+    wait_for_rounds(&site.api, 4);
+    assert_eq!(in_cluster(&site), json!(["open", false]));
+
+    // The steps of `releases.md`.
+    site.run_ok(&["cluster", "set", "cluster.admission", "local"]);
+    site.run_ok(&["cluster", "set", "payouts.hide_addresses", "true"]);
+    wait_for_rounds(&site.api, 3);
+    assert_eq!(in_cluster(&site), json!(["local", true]));
+}
