@@ -44,7 +44,7 @@ def check_config(listed: MirrorList) -> dict[str, object]:
         "files": listed.files,
         "statuses": listed.statuses,
         "redirects": listed.redirects,
-        "headers": {"authorization": "Bearer {secret}", "x-api-key": "{secret}", "cookie": f"session={SECRET}"},
+        "headers": {"authorization": "Bearer {secret}", "x-api-key": "{secret}", "cookie": "session={secret}"},
     }
     return {key: value for key, value in config.items() if value}
 

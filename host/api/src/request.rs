@@ -173,6 +173,9 @@ pub struct EndpointBody {
     /// The name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
+    /// Accept an `endpoint` that seems to contain a key. It becomes public.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declare_public: bool,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
@@ -275,6 +278,9 @@ pub struct IssuePermit {
     /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
+    /// Accept an `endpoint` that seems to contain a key. It becomes public.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declare_public: bool,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,
@@ -307,6 +313,9 @@ pub struct AdmitBody {
     /// With `endpoint`: the name for the header `Host` and for TLS; the default is the host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
+    /// Accept an `endpoint` that seems to contain a key. It becomes public.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declare_public: bool,
     /// Reason for the change log, at most 200 characters.
     #[serde(default)]
     pub reason: String,

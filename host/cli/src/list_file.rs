@@ -50,7 +50,7 @@ pub struct ColumnOptions {
     /// The column that identifies a member when its URL changes, or `none`; the default is `id`
     #[arg(long, value_name = "COLUMN")]
     id_column: Option<String>,
-    /// The columns that become labels, each as COLUMN or KEY=COLUMN, or `none`; the default is the list's labels and suitable further columns
+    /// The columns that become labels, each as COLUMN or KEY=COLUMN, or `none`; later syncs keep them
     #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
     labels: Vec<String>,
 }
@@ -81,9 +81,9 @@ impl ListSource {
         Ok(Self { location, records })
     }
 
-    /// `list_labels` has the keys of the labels that the list has from earlier syncs.
-    pub fn into_list(self, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<ListFile, Failure> {
-        ListFile::of(self.records, options, list_labels).map_err(|failure| failure.at(self.location))
+    /// `chosen_labels` has the keys of the labels that the list has from earlier syncs, or that a policy reads.
+    pub fn into_list(self, options: &ColumnOptions, chosen_labels: &BTreeSet<String>) -> Result<ListFile, Failure> {
+        ListFile::of(self.records, options, chosen_labels).map_err(|failure| failure.at(self.location))
     }
 }
 
@@ -106,8 +106,8 @@ pub struct ListFile {
 }
 
 impl ListFile {
-    fn of(records: Records, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<Self, Failure> {
-        let layout = columns::Layout::choose(&records, options, list_labels)?;
+    fn of(records: Records, options: &ColumnOptions, chosen_labels: &BTreeSet<String>) -> Result<Self, Failure> {
+        let layout = columns::Layout::choose(&records, options, chosen_labels)?;
         let Records { rows, skipped, mut notes, last_row_columns, .. } = records;
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };

@@ -10,6 +10,7 @@ pub mod logs;
 pub mod output;
 pub mod owner;
 pub mod pages;
+pub mod publicity;
 pub mod resolve;
 pub mod source;
 pub mod terms;

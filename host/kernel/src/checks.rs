@@ -26,6 +26,7 @@ pub mod certificate;
 pub mod common_cause;
 pub mod damping;
 pub mod exchange;
+pub mod exposure;
 pub mod failure;
 pub mod files;
 pub mod filter;

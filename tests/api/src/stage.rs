@@ -264,3 +264,21 @@ async fn a_component_of_the_largest_size_reaches_admission() {
     let answer = upload(&rig, "/v1/policies/ban", &[("component", &vec![0; 32 << 20])]).await;
     assert!(answer.text.contains("this is not a WebAssembly file"), "{}", answer.text);
 }
+
+#[tokio::test]
+async fn a_check_with_a_credential_is_neither_previewed_nor_staged_unless_it_is_declared_public() {
+    let rig = Rig::new().await;
+    let parts: [(&str, &[u8]); 3] = [
+        ("builtin", b"check-http"),
+        ("config", br#"{"headers":{"x-api-key":"hunter2"}}"#),
+        ("declare_public", b"true"),
+    ];
+    let before = rig.fingerprint();
+    for path in ["/v1/policies/check?preview=true", "/v1/policies/check"] {
+        let refused = upload(&rig, path, &parts[..2]).await;
+        assert_eq!(refused.code(), "not_admitted");
+        assert!(refused.text.contains("field declare_public") && !refused.text.contains("hunter2"), "{}", refused.text);
+    }
+    assert_eq!(rig.fingerprint(), before);
+    assert_eq!(upload(&rig, "/v1/policies/check", &parts).await.status, StatusCode::CREATED);
+}

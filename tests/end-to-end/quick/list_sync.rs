@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::Command;
 
-use cluster::kit::{find_member, program, run_err, start_super};
+use cluster::kit::{find_member, get, program, run_err, start_super, until};
 use serde_json::{Value, json};
 
 /// Starts a proxy that closes a connection instead of forwarding an answer with this text. Returns its address.
@@ -55,7 +55,10 @@ fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
     let labels = || find_member(&site.api, "one").unwrap()["labels"].take();
 
     write("tier,weight", "gold,0");
-    assert!(site.run_ok(&sync).contains("labels: tier (such as gold), weight (such as 0)"));
+    assert!(site.run_ok(&sync).contains("not published: `tier`"));
+    assert_eq!(labels(), json!({ "weight": "0" }));
+    let preview = site.run_ok(&[&sync[..], &["--labels", "tier,weight"]].concat());
+    assert!(preview.contains("labels: tier (such as gold), weight (such as 0)"));
 
     write("tier,weight,a,b,c,d,e,f,notes", "gold,0,1,1,1,1,1,1,moves in May");
     assert!(site.run_ok(&sync).contains("nothing changed"));
@@ -66,7 +69,7 @@ fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
 
     write("level,weight", "gold,5");
     let (code, error) = run_err(&site.folder, &sync);
-    assert!(code == 1 && error.contains("`tier`") && error.contains("--labels level,weight"), "{error}");
+    assert!(code == 1 && error.contains("`tier`") && error.contains("--labels weight"), "{error}");
     assert_eq!(labels(), json!({ "tier": "gold", "weight": "0" }));
 
     let preview = site.run_ok(&[&sync[..], &["--labels", "level,weight"]].concat());
@@ -111,4 +114,25 @@ fn a_spoilt_row_keeps_its_node_and_fails_the_sync_even_if_nobody_reads_the_outpu
         write("m2,@2,yes,DE");
         assert!(site.run_ok(&sync).contains("nothing changed"), "{row}");
     }
+}
+
+#[test]
+fn a_column_is_published_once_an_active_policy_reads_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    std::fs::write(site.folder.join("list.csv"), "id,url,tier,phone\none,http://127.0.0.1/,gold,123\n").unwrap();
+    let labels_after_sync = || {
+        site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
+        find_member(&site.api, "one").unwrap()["labels"].take()
+    };
+    let config = r#"{"rules":[{"labels":{"tier":"gold"},"points":30}]}"#;
+    let stage = ["policy", "stage", "reward", "builtin:reward-table", "--policy-config", config];
+
+    site.run_ok(&stage);
+    assert_eq!(labels_after_sync()["tier"], Value::Null, "a candidate chooses no column");
+
+    site.run_ok(&[&stage[..], &["--activate", "--yes"]].concat());
+    let is_active = || get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"] == "reward-table";
+    until("the activation", || is_active().then_some(()));
+    assert_eq!(labels_after_sync(), json!({ "tier": "gold" }));
 }

@@ -175,7 +175,6 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     write_list(&rows);
     let preview = ok("nodes sync list.csv --dry-run");
     assert!(preview.contains("would have 3 nodes") && member_key(api, "mine").is_none());
-    assert!(preview.contains("become public"), "{preview}");
     assert!(ok("nodes sync list.csv --yes").contains("has 3 nodes: 3 added"));
     wait_for_pool("", &["mine", "other"]);
     wait_for_pool("?label=country=DE", &["mine"]);
@@ -194,7 +193,7 @@ fn a_list_becomes_a_pool_whose_owner_is_paid_and_later_runs_a_follower() {
     assert!(refusal("nodes sync list.csv --yes").contains("1 node keeps its old URL and labels: `other`"));
     write_list(&[&rows[..], &["new,htps://new.example,DE".into()]].concat());
     let text = refusal("nodes sync list.csv --yes");
-    assert!(text.contains("1 row is unusable, in line 5") && !text.contains("become public"), "{text}");
+    assert!(text.contains("1 row is unusable, in line 5"), "{text}");
 
     let before = member("other");
     write_list(&rows[..1]);

@@ -28,7 +28,7 @@ fn a_mirror_that_is_down_in_an_operators_window_gets_no_strike_and_returns_to_th
     });
     let sync = |rows: &[String]| {
         std::fs::write(site.folder.join("list.csv"), format!("id,url,city\n{}", rows.join("\n"))).unwrap();
-        ok("nodes sync list.csv --list mirrors --yes");
+        ok("nodes sync list.csv --list mirrors --labels city --yes");
     };
     let wait_for_pool = |size: usize| {
         let has_size = |pool: &Value| pool["entries"].as_array().unwrap().len() == size;

@@ -99,7 +99,7 @@ fn a_large_outage_is_one_alert_and_one_end_also_across_a_restart() {
         list += &format!("m{number},http://{}/{provider}/{number}/,{provider}\n", server.address);
     }
     std::fs::write(site.folder.join("list.csv"), list).unwrap();
-    site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
+    site.run_ok(&["nodes", "sync", "list.csv", "--labels", "provider", "--yes"]);
     site.run_ok(&["cluster", "page", "--group-by", "provider"]);
     until("all members to pass in a round", || {
         let page = get(&site.api, "/v1/nodes?list=default");

@@ -9,6 +9,7 @@ pub const ROUTES: &[(&str, &str)] = &[
     ("--after none", "field after"),
     ("--after {name}", "field after"),
     ("--decimals {number}", "field decimals"),
+    ("--declare-public", "field declare_public"),
     ("--force", "?force=true"),
     ("--owner", "?owner=KEY"),
     ("--read local", "?read=local"),

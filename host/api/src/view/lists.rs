@@ -20,6 +20,9 @@ use super::{ListLabelChange, non_empty};
 pub struct Lists {
     /// In order of name. A list exists while the cluster knows one of its members.
     pub lists: Vec<ListView>,
+    /// The keys of the labels that the active policies read.
+    #[serde(default)]
+    pub policy_label_keys: BTreeSet<String>,
 }
 
 /// One list.
@@ -62,7 +65,8 @@ impl Lists {
             }
         }
 
-        Self { lists: lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect() }
+        let lists = lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect();
+        Self { lists, policy_label_keys: state.active_label_keys() }
     }
 }
 
@@ -102,6 +106,9 @@ pub struct SyncListBody {
     /// Accept that the list becomes empty, or loses more than a fifth of its members.
     #[serde(default)]
     pub allow_shrink: bool,
+    /// Accept new URLs that seem to contain a key. They become public. Otherwise their rows are skipped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub declare_public: bool,
     /// The `preview_digest` of a dry run. The request is refused with `changed` if it would make other changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview_digest: Option<String>,
@@ -202,8 +209,8 @@ pub struct ListChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SkippedRows {
     /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
-    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled` or `retired`. A table of labels has
-    /// `unknown_node`, `ambiguous_name`, `repeated_node`, `bad_label` and `no_number`.
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled`, `retired` or `key_in_url`. A table of
+    /// labels has `unknown_node`, `ambiguous_name`, `repeated_node`, `bad_label` and `no_number`.
     pub reason: Cow<'static, str>,
     /// The reason in words.
     pub text: String,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use commands::failure::Failure;
-use commands::spreadsheet::{has_mail_address, key, whole_number};
+use commands::spreadsheet::{key, whole_number};
 use kernel::base::plain;
 use kernel::members::labels::{LABELS, Labels, WEIGHT};
 
@@ -14,7 +14,7 @@ pub const NONE: &str = "none";
 /// The keys of columns with the services' own URLs. If several fit, the earlier one wins.
 const URL_KEYS: [&str; 10] =
     ["url", "urls", "uri", "base_url", "baseurl", "mirror_url", "mirror", "server", "endpoint", "address"];
-/// The new labels of a file with too many columns. Such a file is usually a status report, whose other columns change.
+/// The columns that become labels although nobody has named them. They say only where a service is.
 const USUAL_LABELS: [&str; 4] = ["country", "country_code", "region", "continent"];
 /// The keys of columns that can switch a row off, and the values that they can have.
 const SWITCH_KEYS: [&str; 2] = ["active", "enabled"];
@@ -66,15 +66,22 @@ struct LabelColumn {
     column: usize,
 }
 
-/// A column that may become a label without `--labels`.
-struct Candidate<'a> {
+/// A column besides those of the URL and the id.
+struct FurtherColumn<'a> {
     column: usize,
     key: &'a str,
     values: Vec<&'a str>,
+    is_nested: bool,
+    /// Whether it is the weight, a label of the list, or a label that a policy reads.
+    is_required: bool,
 }
 
 impl Layout {
-    pub fn choose(records: &Records, options: &ColumnOptions, list_labels: &BTreeSet<String>) -> Result<Self, Failure> {
+    pub fn choose(
+        records: &Records,
+        options: &ColumnOptions,
+        chosen_labels: &BTreeSet<String>,
+    ) -> Result<Self, Failure> {
         // An empty JSON list has no columns that the options could name.
         if records.rows.is_empty() {
             return Ok(Self::default());
@@ -90,7 +97,7 @@ impl Layout {
         let mut layout = Self { id, switches: switches.map(|(at, _)| at).collect(), ..Self::default() };
 
         if !options.has_labels() {
-            layout.take_further_columns(records, &keys, list_labels)?;
+            layout.take_chosen_columns(records, &keys, chosen_labels)?;
         } else if options.labels != [NONE] {
             for choice in &options.labels {
                 let (label, name) = choice.split_once('=').unwrap_or((choice, choice));
@@ -116,68 +123,45 @@ impl Layout {
         sample.map(drop).map_err(|error| Failure::usage(format!("--labels: {error}"), hint))
     }
 
-    /// Chooses the labels without `--labels`. A guess only adds labels: the weight and the labels that the list has are
-    /// taken, or the file is refused.
-    fn take_further_columns(
+    /// Chooses the labels without `--labels`. Labels are public, so a column that nobody has chosen is left out.
+    fn take_chosen_columns(
         &mut self,
         records: &Records,
         keys: &[String],
-        list_labels: &BTreeSet<String>,
+        chosen_labels: &BTreeSet<String>,
     ) -> Result<(), Failure> {
-        let candidates = self.candidates(records, keys, list_labels);
-        let has_too_many = candidates.len() > LABELS;
-
-        // The required columns come first, so that no other one takes their place.
-        let (required, optional): (Vec<_>, Vec<_>) = candidates
-            .into_iter()
-            .partition(|candidate| candidate.key == WEIGHT || list_labels.contains(candidate.key));
-        for candidate in required {
-            check_required(&candidate, records)?;
-            self.add_label(keys, candidate.key, candidate.column)?;
+        let mut columns = Vec::new();
+        for (column, (key, values)) in keys.iter().zip(values_by_column(records)).enumerate() {
+            let is_nested = records.nested_columns.contains(&column);
+            let is_used = !values.is_empty() || is_nested || chosen_labels.contains(key);
+            if is_used && !key.is_empty() && Some(column) != self.id {
+                let is_required = key == WEIGHT || chosen_labels.contains(key);
+                columns.push(FurtherColumn { column, key, values, is_nested, is_required });
+            }
         }
+        // The required columns come first, so that no usual one takes their place.
+        columns.sort_by_key(|further| !further.is_required);
 
         let mut left_out = Vec::new();
-        for Candidate { column, key, values } in optional {
-            let is_wanted = !has_too_many || USUAL_LABELS.contains(&key);
-            if !is_wanted || self.labels.len() >= LABELS {
-                left_out.push(key);
-            } else if let Some(why) = why_no_label(key, &values) {
-                self.notes.push(format!("the column {} is no label, because {why}", names(&[key])));
-            } else {
-                self.add_label(keys, key, column)?;
+        for further in columns {
+            let is_usual = USUAL_LABELS.contains(&further.key) && !further.is_nested;
+            if further.is_required || is_usual && self.labels.len() < LABELS {
+                further.check(records)?;
+                self.add_label(keys, further.key, further.column)?;
+            } else if !is_switch(further.key) {
+                left_out.push(further.key);
             }
         }
         self.labels.sort_by_key(|label| label.column);
 
         if !left_out.is_empty() {
+            let choice = [self.label_keys(), vec!["COLUMN".into()]].concat().join(",");
             let left_out = names(&left_out);
-            self.notes
-                .push(format!("the file has more than {LABELS} further columns, so these are no labels: {left_out}"));
-        }
-        if !self.notes.is_empty() {
-            self.notes.push("to choose the labels, add --labels COLUMN,COLUMN".into());
+            self.notes.push(format!(
+                "these columns are not published: {left_out}; to add one, sync once with --labels {choice}"
+            ));
         }
         Ok(())
-    }
-
-    fn candidates<'a>(
-        &self,
-        records: &'a Records,
-        keys: &'a [String],
-        list_labels: &BTreeSet<String>,
-    ) -> Vec<Candidate<'a>> {
-        let mut candidates = Vec::new();
-        for (column, (key, values)) in keys.iter().zip(values_by_column(records)).enumerate() {
-            let is_nested = records.nested_columns.contains(&column);
-            let is_nested_weight = is_nested && key == WEIGHT;
-            let has_plain_values = !is_nested && !values.is_empty();
-            let is_used = has_plain_values || is_nested_weight || list_labels.contains(key);
-
-            if is_used && !key.is_empty() && Some(column) != self.id {
-                candidates.push(Candidate { column, key, values });
-            }
-        }
-        candidates
     }
 
     /// Fails if another column has the same key.
@@ -234,19 +218,23 @@ impl Layout {
     }
 }
 
-/// Fails if a column that must become a label cannot be one.
-fn check_required(candidate: &Candidate<'_>, records: &Records) -> Result<(), Failure> {
-    // A broken export must not send traffic to the nodes that had the weight 0. A cut file has its own error.
-    let is_empty = candidate.values.is_empty() && !records.nested_columns.contains(&candidate.column);
-    let is_cut_off = records.last_row_columns.is_some_and(|columns| columns <= candidate.column);
-    if candidate.key == WEIGHT && is_empty && !is_cut_off {
-        let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
-        return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
-    }
+impl FurtherColumn<'_> {
+    /// Fails if it cannot be a label.
+    fn check(&self, records: &Records) -> Result<(), Failure> {
+        // A broken export must not send traffic to the nodes that had the weight 0. A cut file has its own error.
+        let is_empty = self.values.is_empty() && !self.is_nested;
+        let is_cut_off = records.last_row_columns.is_some_and(|columns| columns <= self.column);
+        if self.key == WEIGHT && is_empty && !is_cut_off {
+            let hint = "fill the column; to remove all weights, choose the labels with --labels COLUMN,COLUMN";
+            return Err(Failure::new("the column `weight` is empty, but nodes of the list have weights", hint));
+        }
 
-    match why_no_label(candidate.key, &candidate.values) {
-        Some(why) => Err(unusable_column(candidate.key, &why)),
-        None => Ok(()),
+        // A few invalid values only make their own rows unusable.
+        let flaws: Vec<String> = self.values.iter().filter_map(|value| why_invalid(self.key, value)).collect();
+        match flaws.first() {
+            Some(why) if flaws.len() * 2 > self.values.len() => Err(unusable_column(self.key, why)),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -311,37 +299,10 @@ fn label_value(key: &str, cell: &str) -> String {
     }
 }
 
-/// Why a column becomes a label only on request. A single unusual value does not take a label from all members.
-fn why_no_label(key: &str, values: &[&str]) -> Option<String> {
-    if values.iter().any(|value| has_mail_address(value)) {
-        Some("it has e-mail addresses, and labels are public".into())
-    } else if is_true_for_most(values, has_time_of_day) {
-        Some("it has times, which would change the nodes at every sync".into())
-    } else if is_true_for_most(values, |value| why_invalid(key, value).is_some()) {
-        values.iter().find_map(|value| why_invalid(key, value))
-    } else {
-        None
-    }
-}
-
-fn is_true_for_most(values: &[&str], test: impl Fn(&str) -> bool) -> bool {
-    values.iter().filter(|value| test(value)).count() * 2 > values.len()
-}
-
 /// Why a label with this key cannot have this value.
 fn why_invalid(key: &str, value: &str) -> Option<String> {
     match whole_number(value) {
         Err(error) if key == WEIGHT => Some(error.to_string()),
         Ok(_) | Err(_) => Labels::new([(key, label_value(key, value))]).err().map(|error| error.to_string()),
     }
-}
-
-/// Whether a text is like `2027-01-31T22:00Z` or `31.01.2027 22:00`.
-fn has_time_of_day(text: &str) -> bool {
-    text.contains(['-', '/', '.']) && text.as_bytes().windows(4).any(is_hour_and_minute) && !text.contains("://")
-}
-
-/// Whether four bytes are like `2:00`.
-fn is_hour_and_minute(bytes: &[u8]) -> bool {
-    matches!(bytes, [b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9'])
 }

@@ -79,15 +79,15 @@ fn tables_of_spreadsheet_programs_are_read_as_meant() {
     }
 
     let paged =
-        "sep=;\nMirror;2027\n\nurl;city\nhttp://a.example;\"New\nYork\"\n# a \"note\nurl;city\nhttp://b.example;\n";
-    assert_eq!(read(paged), ["5 http://a.example city=New York", "9 http://b.example"]);
-    assert_eq!(read("city,url\n\"New\nYork\",http://a.example\n"), ["2 http://a.example city=New York"]);
+        "sep=;\nMirror;2027\n\nurl;region\nhttp://a.example;\"New\nYork\"\n# a \"note\nurl;region\nhttp://b.example;\n";
+    assert_eq!(read(paged), ["5 http://a.example region=New York", "9 http://b.example"]);
+    assert_eq!(read("region,url\n\"New\nYork\",http://a.example\n"), ["2 http://a.example region=New York"]);
 }
 
 #[test]
 fn a_label_keeps_its_accents_and_spaces() {
-    let labels = "url,city,tier\nhttp://a.example,Sa\u{303}o\u{a0} Paulo,1.0\n";
-    assert_eq!(read(labels), ["2 http://a.example city=Sa\u{303}o\u{a0} Paulo tier=1.0"]);
+    let labels = "url,region,country\nhttp://a.example,Sa\u{303}o\u{a0} Paulo,1.0\n";
+    assert_eq!(read(labels), ["2 http://a.example region=Sa\u{303}o\u{a0} Paulo country=1.0"]);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn each_row_of_a_table_is_read_or_counted() {
 #[test]
 fn a_row_that_is_switched_off_is_skipped() {
     let text = "url,Active\nhttp://a.example,yes\nhttp://b.example,FALSE\nhttp://c.example,\n";
-    assert_eq!(read(text), ["2 http://a.example active=yes", "4 http://c.example", "3 inactive"]);
+    assert_eq!(read(text), ["2 http://a.example", "4 http://c.example", "3 inactive"]);
     assert_eq!(read(r#"[{"url": "http://a.example", "enabled": 0}]"#), ["1 inactive"]);
 }
 
@@ -125,10 +125,7 @@ fn a_switch_that_is_neither_yes_nor_no_keeps_the_member_of_its_row() {
         assert!(list.rows.is_empty());
         assert_eq!(list.unreadable_ids, ["a", "a.example", "b.example/x"]);
     }
-    assert_eq!(
-        read("url,enabled\nhttp://a.example,1.0\nhttp://b.example,0.0"),
-        ["2 http://a.example enabled=1.0", "3 inactive"]
-    );
+    assert_eq!(read("url,enabled\nhttp://a.example,1.0\nhttp://b.example,0.0"), ["2 http://a.example", "3 inactive"]);
     assert_eq!(read(r#"[{"url": "http://a.example", "enabled": {"value": false}}]"#), ["1 unknown_switch"]);
 }
 
@@ -362,11 +359,16 @@ fn the_recipes_give_lists_and_are_in_the_manual() {
 }
 
 #[test]
-fn columns_that_are_private_or_change_are_labels_only_on_request() {
-    let text = "url,country,admin,last sync\nhttp://a.example,DE,Ann <ann@a.example>,2027-01-31T22:00:00Z\n";
-    assert_eq!(read(text), ["2 http://a.example country=DE"]);
-    let notes = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes.concat();
-    assert!(["`admin`", "`last_sync`", "--labels"].iter().all(|part| notes.contains(part)), "{notes}");
+fn only_the_columns_that_somebody_chose_become_labels() {
+    let header = "phone,weight,tier,Country,country_code,region,continent,rsync_password,enabled";
+    let row = "1,1,1,1,1,1,1,1,1";
+    assert_eq!(later_labels("", header, row).unwrap(), "weight,country,country_code,region,continent");
+    assert_eq!(later_labels("tier", header, row).unwrap(), "weight,tier,country,country_code,region,continent");
+    assert_eq!(later_labels("admin,since", "admin,since", "ann@a.example,2027-01-31 00:00").unwrap(), "admin,since");
+
+    let text = "url,country,phone,active\nhttp://a.example,DE,123,yes\n";
+    let notes = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes;
+    assert_eq!(notes, ["these columns are not published: `phone`; to add one, sync once with --labels country,COLUMN"]);
 
     let status = "url,a,b,c,d,e,f,delay,country,country_code\nhttp://a.example,1,2,3,4,5,6,7,Germany,DE\n";
     assert_eq!(read(status), ["2 http://a.example country=Germany country_code=DE"]);
@@ -379,9 +381,9 @@ fn columns_that_are_private_or_change_are_labels_only_on_request() {
 }
 
 #[test]
-fn a_new_column_becomes_a_label_only_if_the_labels_of_the_list_leave_room() {
+fn a_usual_column_becomes_a_label_only_if_the_labels_of_the_list_leave_room() {
     for (list_labels, header, expected) in [
-        ("b", "a,b", "a,b"),
+        ("b", "region,b", "region,b"),
         ("a,b,c,d,e,f,g,h", "notes,a,b,c,d,e,f,g,h", "a,b,c,d,e,f,g,h"),
         ("a,b,c,d,e,f,g,h", "country,a,b,c,d,e,f,g,h", "a,b,c,d,e,f,g,h"),
         ("a,b", "region,a,b,c,d,e,f,g,weight", "region,a,b,weight"),
@@ -400,8 +402,7 @@ fn a_weight_or_a_label_of_the_list_is_never_left_out_for_its_values() {
         ("", "weight", "1.5", "`1.5` is not a whole number"),
         ("weight", "weight", "", "is empty"),
         ("weight", "weight", "1.0E+01", "shortened by a spreadsheet"),
-        ("sponsor", "sponsor", "ann@a.example", "e-mail addresses"),
-        ("since", "since", "2027-01-31 00:00", "times"),
+        ("", "country", too_long.as_str(), "at most 128 characters"),
         ("city", "city", too_long.as_str(), "at most 128 characters"),
     ] {
         let message = later_labels(list_labels, column, value).unwrap_err().message;
@@ -421,6 +422,7 @@ fn an_object_is_no_empty_cell() {
     for refused in [sync(&[], "weight", &usual), sync(&["tier"], "tier", &usual), sync(&[], "tier", &labels("tier"))] {
         assert!(refused.unwrap_err().message.contains("it has objects"));
     }
+    assert!(sync(&[], "region", &usual).unwrap().label_keys.is_empty());
     assert!(sync(&[], "location", &usual).unwrap().label_keys.is_empty());
 }
 

@@ -3,10 +3,12 @@
 use clap::Args;
 use kernel::checks::service::{Endpoint, ServiceError};
 
+use super::publicity::PublicityOptions;
 use super::values::{public_key, server_name};
 
 /// The terms of a new member, in the form of the API's fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+#[command(mut_arg("declare_public", |option| option.requires("endpoint")))]
 pub struct TermsOptions {
     /// The class of the new follower, a number that policies can use
     #[arg(long, value_name = "N")]
@@ -20,6 +22,8 @@ pub struct TermsOptions {
     /// DNS name for the header Host and for TLS; the default is the endpoint's host
     #[arg(long = "endpoint-name", alias = "server-name", value_name = "NAME", requires = "endpoint", value_parser = server_name)]
     pub server_name: Option<String>,
+    #[command(flatten)]
+    pub publicity: PublicityOptions,
 }
 
 fn owner(text: &str) -> Result<String, String> {

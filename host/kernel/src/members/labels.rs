@@ -22,7 +22,9 @@ pub use self::normal::{normal_items, spelled_items};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;
+use crate::policies::PolicyRow;
 use crate::policies::columns::{Extra, LabelColumn, NO_NUMBER};
+use crate::policies::interface::Slot;
 use crate::{ChangeSubject, Effects, Feature, FeatureLevel, NodeId, Rejection, Reply, State};
 
 /// Most labels that a member gets from its list, and most that operators give it.
@@ -243,11 +245,20 @@ impl Member {
     }
 }
 
+fn label_columns_of(policy: &PolicyRow) -> impl Iterator<Item = LabelColumn> {
+    policy.description.columns().filter_map(|column| if let Extra::Label(label) = column { Some(label) } else { None })
+}
+
 impl State {
     /// The columns with labels that an active, staged or previous policy reads.
     fn label_columns(&self) -> impl Iterator<Item = LabelColumn> {
-        let columns = self.policies.values().flat_map(|row| row.description.columns());
-        columns.filter_map(|column| if let Extra::Label(label) = column { Some(label) } else { None })
+        self.policies.values().flat_map(label_columns_of)
+    }
+
+    /// The keys of the labels that the active policies read.
+    pub fn active_label_keys(&self) -> BTreeSet<String> {
+        let active = Slot::ALL.into_iter().filter_map(|slot| self.active(slot));
+        active.flat_map(|(_, row)| label_columns_of(row)).map(|column| column.key).collect()
     }
 
     pub(super) fn deciding_labels(&self) -> BTreeSet<String> {

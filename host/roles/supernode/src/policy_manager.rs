@@ -24,6 +24,7 @@
 
 mod compiling;
 mod config_file;
+mod credentials;
 mod file_alerts;
 mod pending;
 mod staging;

@@ -5,7 +5,7 @@ use std::fmt;
 /// One reason why a component is rejected, and how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The check that failed, one of [`CHECKS`](crate::CHECKS).
+    /// The check that failed: one of [`CHECKS`](crate::CHECKS), or one that a super adds.
     pub check: &'static str,
     /// What is wrong.
     pub message: String,

@@ -58,7 +58,8 @@ fn explain(error: ServiceError, url: &str) -> Failure {
         ServiceError::Scheme => Failure::usage(format!("no check uses the scheme `{scheme}`"), FORM),
         ServiceError::Url if rest.contains(['?', '#']) => Failure::usage("the URL has a query or a fragment", OWN_PATH),
         ServiceError::Url if rest.contains('@') => {
-            let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"…\"}}";
+            let hint = "set a header in the check's config instead, such as {\"headers\":{\"authorization\":\"Basic {secret}\"}}, \
+                        and add --secret-file";
             Failure::usage("the URL has a user name", hint)
         }
         ServiceError::Url | ServiceError::Endpoint | ServiceError::Host => {

@@ -19,6 +19,7 @@ use self::file::LabelFile;
 use self::table::TableOptions;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
+use crate::options::publicity::PublicityOptions;
 use crate::options::resolve;
 use crate::options::values::{reason, server_name};
 
@@ -36,6 +37,7 @@ use crate::options::values::{reason, server_name};
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),
+    mut_arg("declare_public", |option| option.requires("endpoint")),
     after_help = "Examples:
   pingward nodes set follower-1 --class 2 --reason \"new hardware\"
   pingward nodes set follower-1 --label country=DE --label weight=10
@@ -62,6 +64,8 @@ pub struct SetNode {
     /// DNS name for the header Host and for TLS; the default is the endpoint's host
     #[arg(long, value_name = "NAME", conflicts_with_all = ["class", "labels", "removed_labels"], value_parser = server_name)]
     endpoint_name: Option<String>,
+    #[command(flatten)]
+    publicity: PublicityOptions,
     /// Set a label, whose value may be a list with commas; repeatable
     #[arg(long = "label", value_name = "KEY=VALUE", group = "change", conflicts_with_all = ["class", "endpoint"], value_parser = label)]
     labels: Vec<(String, String)>,
@@ -122,7 +126,8 @@ fn labels_message(node: NodeId, answer: &Changed) -> String {
 
 impl SetNode {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let Self { node, class, endpoint, endpoint_name, labels, removed_labels, table, reason, connection } = self;
+        let Self { node, class, endpoint, endpoint_name, publicity, labels, removed_labels, table, reason, connection } =
+            self;
         if let Some(file) = &table.from {
             return table.run(LabelFile::read(file)?, reason, &connection).await;
         }
@@ -144,7 +149,12 @@ impl SetNode {
         let route = format!("/v1/nodes/{node}/{}", if endpoint.is_some() { "endpoint" } else { "class" });
         let (sent, done) = match (endpoint, class) {
             (Some(Approval::Of(endpoint)), _) => {
-                let body = EndpointBody { endpoint: endpoint.to_string(), server_name: endpoint_name, reason };
+                let body = EndpointBody {
+                    endpoint: endpoint.to_string(),
+                    server_name: endpoint_name,
+                    declare_public: publicity.declare_public,
+                    reason,
+                };
                 (api.send(Method::PUT, &route, &body), format!("has the endpoint {endpoint}"))
             }
             (Some(Approval::Withdrawn), _) => {

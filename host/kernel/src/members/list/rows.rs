@@ -12,6 +12,7 @@ use super::is_member_name;
 use crate::FeatureLevel;
 use crate::base::plain;
 use crate::checks::exchange::Transport;
+use crate::checks::exposure::{KEY_IN_URL, KEY_IN_URL_HINT, PublishedKeys};
 use crate::checks::service::{Endpoint, Host, NAME_BYTES, PATH_BYTES, ServiceError};
 use crate::members::labels::{LabelError, Labels};
 
@@ -84,6 +85,7 @@ pub enum Skip {
     IdInUse,
     Expelled,
     Retired,
+    KeyInUrl,
 }
 
 impl Skip {
@@ -104,6 +106,7 @@ impl Skip {
             Self::IdInUse => "id_in_use",
             Self::Expelled => "expelled",
             Self::Retired => "retired",
+            Self::KeyInUrl => "key_in_url",
         }
     }
 }
@@ -128,6 +131,7 @@ impl fmt::Display for Skip {
             Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),
+            Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}"),
         }
     }
 }
@@ -140,6 +144,16 @@ pub struct Prepared {
     pub skipped: Vec<(usize, Skip)>,
     /// The ids and places in the unusable rows. A member that has one is not dropped, because a typo must not drop a server.
     pub kept: BTreeSet<String>,
+}
+
+impl Prepared {
+    /// Skips the rows whose URLs would publish a key. The members with their ids stay as they are.
+    pub fn skip_new_keys(&mut self, published: &PublishedKeys) {
+        for (at, row) in self.rows.extract_if(.., |(_, row)| published.is_new_key(&row.endpoint)) {
+            self.skipped.push((at, Skip::KeyInUrl));
+            self.kept.insert(row.id);
+        }
+    }
 }
 
 impl ListRow {

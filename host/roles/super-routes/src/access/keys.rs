@@ -64,6 +64,7 @@ pub fn parse_terms(
     owner: Option<&str>,
     endpoint: Option<&str>,
     server_name: Option<&str>,
+    declare_public: bool,
 ) -> Result<Terms, Problem> {
     if server_name.is_some() && endpoint.is_none() {
         return Err(Problem::new(Code::BadEndpoint, "server_name: it needs an `endpoint`"));
@@ -71,7 +72,7 @@ pub fn parse_terms(
     Ok(Terms {
         class: class.unwrap_or(0),
         owner: owner.map(|owner| parse_id("owner", owner)).transpose()?,
-        endpoint: endpoint.map(|endpoint| parse_endpoint(app, endpoint, server_name)).transpose()?,
+        endpoint: endpoint.map(|endpoint| parse_endpoint(app, endpoint, server_name, declare_public)).transpose()?,
     })
 }
 
@@ -89,8 +90,14 @@ pub async fn admit(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<AdmitBody>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let terms =
-        parse_terms(&app, body.class, body.owner.as_deref(), body.endpoint.as_deref(), body.server_name.as_deref())?;
+    let terms = parse_terms(
+        &app,
+        body.class,
+        body.owner.as_deref(),
+        body.endpoint.as_deref(),
+        body.server_name.as_deref(),
+        body.declare_public,
+    )?;
     apply_to_key(&app, by, body.reason, Operation::Admit { node, terms }).await
 }
 

@@ -40,9 +40,11 @@ pub async fn issue_permit(
     State(app): State<App>,
     JsonBody(body): JsonBody<IssuePermit>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    let IssuePermit { digest, role, valid_ms, uses, class, owner, endpoint, server_name, reason } = body;
+    let IssuePermit { digest, role, valid_ms, uses, class, owner, endpoint, server_name, declare_public, reason } =
+        body;
     let digest = parse_id("digest", &digest)?;
-    let terms = parse_terms(&app, class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref())?;
+    let terms =
+        parse_terms(&app, class, owner.as_deref(), endpoint.as_deref(), server_name.as_deref(), declare_public)?;
 
     let has_follower_fields = uses.is_some_and(|uses| uses != 1) || terms != Terms::default();
     let operation = match role {

@@ -5,6 +5,7 @@ use api::request::{EndpointBody, Reason};
 use api::view::ApprovedEndpoint;
 use axum::extract::State;
 use axum::http::StatusCode;
+use kernel::checks::exposure::{KEY_IN_URL, KEY_IN_URL_HINT, PublishedKeys};
 use kernel::checks::service::{Endpoint, ServiceError};
 use kernel::{NodeId, Operation, Reply};
 use rest::input::JsonBody;
@@ -28,17 +29,26 @@ pub async fn approve_endpoint(
     PathParam(node): PathParam<NodeId>,
     JsonBody(body): JsonBody<EndpointBody>,
 ) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
-    let endpoint = parse_endpoint(&app, &body.endpoint, body.server_name.as_deref())?;
+    let endpoint = parse_endpoint(&app, &body.endpoint, body.server_name.as_deref(), body.declare_public)?;
     set_endpoint(&app, by, body.reason, node, Some(endpoint)).await
 }
 
-/// Reads the fields `endpoint` and `server_name` of a request.
-pub fn parse_endpoint(app: &App, endpoint: &str, server_name: Option<&str>) -> Result<Endpoint, Problem> {
+/// Reads the fields `endpoint`, `server_name` and `declare_public` of a request.
+pub fn parse_endpoint(
+    app: &App,
+    endpoint: &str,
+    server_name: Option<&str>,
+    declare_public: bool,
+) -> Result<Endpoint, Problem> {
     let level = app.part.group.read(|state| state.meta.level);
     let parsed = Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
         let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
         Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
     })?;
+
+    if !declare_public && app.part.group.read(PublishedKeys::of).is_new_key(&parsed) {
+        return Err(Problem::new(Code::BadEndpoint, format!("endpoint: {KEY_IN_URL}")).hint(KEY_IN_URL_HINT));
+    }
     Ok(parsed.at_level(level))
 }
 

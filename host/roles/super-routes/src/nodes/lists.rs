@@ -11,6 +11,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::format::{exact_duration, pluralize};
+use kernel::checks::exposure::PublishedKeys;
 use kernel::members::Member;
 use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, ListRow, prepare};
@@ -97,7 +98,12 @@ impl SyncRequest {
         state.check_reason(&body.reason)?;
 
         let rows: Vec<InputRow> = body.rows.iter().cloned().map(Into::into).collect();
-        let plan = state.plan_sync(list, prepare(&rows));
+        let mut prepared = prepare(&rows);
+        if !body.declare_public {
+            prepared.skip_new_keys(&PublishedKeys::of(state));
+        }
+
+        let plan = state.plan_sync(list, prepared);
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
             // The sync was applied, even if the cluster has no capacity for it any more.
             let planned = plan.as_ref().map(|plan| ListSynced::of(state, plan)).unwrap_or_default();

@@ -64,6 +64,8 @@ pub struct StageBody {
     /// Without one, it is a merge patch (RFC 7386) on the active config: other keys stay, and `null` removes a key.
     /// The config is public: for a check's credential, write `{secret}` and set the supers' `checks.secret_file`.
     config: Option<String>,
+    /// Accept a check whose headers seem to contain a credential. It becomes public.
+    declare_public: Option<bool>,
     /// The same as the parameter `dry_run`. If either is true, nothing is staged.
     dry_run: Option<bool>,
 }
@@ -102,16 +104,17 @@ pub async fn stage(
 ) -> Result<Response, Problem> {
     let form = StageForm::read(request).await?;
     let query = StageQuery { dry_run: query.dry_run || form.dry_run, ..query };
+    let declare_public = form.declare_public;
     let (component, config) = form.resolve(&app, slot).await?;
     let component_bytes = Arc::clone(&component);
     let config_digest = Digest::of(config.as_bytes());
 
     let answer = if query.dry_run || query.preview || query.try_on.is_some() {
-        preview(&app, slot, component, config, &query)
+        preview(&app, slot, component, config, declare_public, &query)
             .await
             .map(|view| ChangeResponse(StatusCode::OK, view).into_response())
     } else {
-        let staged = stage_policy(&app, slot, component, &config, &by).await;
+        let staged = stage_policy(&app, slot, component, &config, declare_public, &by).await;
         staged.map(|view| ChangeResponse(StatusCode::CREATED, view).into_response())
     };
 
@@ -140,12 +143,13 @@ async fn stage_policy(
     slot: Slot,
     component: Arc<[u8]>,
     config: &str,
+    declare_public: bool,
     by: &ChangeAuthor,
 ) -> Result<StagedView, Problem> {
     app.require(slot.feature()).await?;
     let staged = match by.key {
-        Some(key) => stage_once(app, key, slot, component, config, by).await?,
-        None => admit_and_stage(app, slot, component, config, by).await?,
+        Some(key) => stage_once(app, key, slot, component, config, declare_public, by).await?,
+        None => admit_and_stage(app, slot, component, config, declare_public, by).await?,
     };
     let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
 
@@ -198,6 +202,7 @@ async fn stage_once(
     slot: Slot,
     component: Arc<[u8]>,
     config: &str,
+    declare_public: bool,
     by: &ChangeAuthor,
 ) -> Result<Staged, Problem> {
     require_key_support(app).await?;
@@ -215,7 +220,7 @@ async fn stage_once(
         return Ok(app.read(Freshness::LOCAL, move |state| already_staged(slot, policy, state)).await?.body);
     }
 
-    let staged = admit_and_stage(app, slot, component, config, by).await?;
+    let staged = admit_and_stage(app, slot, component, config, declare_public, by).await?;
 
     // This operation only stores the key. Staging adds no replica, so 0 is a placeholder.
     let group = &app.part.group;
@@ -241,11 +246,13 @@ async fn admit_and_stage(
     slot: Slot,
     component: Arc<[u8]>,
     config: &str,
+    declare_public: bool,
     by: &ChangeAuthor,
 ) -> Result<Staged, Problem> {
     let method = by.operator.method();
     let author = by.operator.author();
-    let staged = app.part.policies.stage_candidate(slot, component, config, method, Some(author)).await?;
+    let staged =
+        app.part.policies.stage_candidate(slot, component, config, declare_public, method, Some(author)).await?;
     staged.map_err(|findings| not_admitted(&findings))
 }
 
@@ -255,6 +262,7 @@ async fn preview(
     slot: Slot,
     component: Arc<[u8]>,
     config: String,
+    declare_public: bool,
     query: &StageQuery,
 ) -> Result<DryRunView, Problem> {
     if query.dry_run {
@@ -273,7 +281,7 @@ async fn preview(
     let part = &app.part;
     let (limits, history_end) =
         part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
-    let admitted = part.policies.admit(slot, component, config.clone(), limits).await?;
+    let admitted = part.policies.admit(slot, component, config.clone(), declare_public, limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
 
     let digest = admitted.digest;
@@ -346,6 +354,7 @@ struct StageForm {
     component_digest: Option<Digest>,
     builtin: Option<String>,
     config: Option<ConfigInput>,
+    declare_public: bool,
     dry_run: bool,
 }
 
@@ -384,16 +393,15 @@ impl StageForm {
                 let text = decode(bytes).map_err(|error| bad_form(format!("config: {error}; {}", error.hint())))?;
                 self.config = Some(ConfigInput::parse(&text).map_err(|error| bad_config(&error))?);
             }
-            "dry_run" => {
-                let value = String::from_utf8_lossy(bytes).parse::<bool>();
-                self.dry_run |= value.map_err(|_| bad_form("dry_run: expected `true` or `false`"))?;
-            }
+            "declare_public" => self.declare_public |= read_switch(name, bytes)?,
+            "dry_run" => self.dry_run |= read_switch(name, bytes)?,
             "component" | "component_digest" | "builtin" | "config" => {
                 return Err(bad_form(format!("{name}: this part occurs twice")));
             }
             other => {
                 return Err(bad_form(format!(
-                    "unknown part `{other}`; the parts are `component`, `component_digest`, `builtin`, `config` and `dry_run`"
+                    "unknown part `{other}`; the parts are `component`, `component_digest`, `builtin`, `config`, \
+                     `declare_public` and `dry_run`"
                 )));
             }
         }
@@ -422,6 +430,10 @@ impl StageForm {
             (None, None, None) => Err(bad_form("component: this part is missing")),
         }
     }
+}
+
+fn read_switch(name: &str, bytes: &[u8]) -> Result<bool, Problem> {
+    String::from_utf8_lossy(bytes).parse().map_err(|_| bad_form(format!("{name}: expected `true` or `false`")))
 }
 
 fn whole_config(input: Option<&ConfigInput>, default: &str) -> Result<String, Problem> {

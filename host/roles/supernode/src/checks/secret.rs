@@ -7,9 +7,6 @@ use policy::PreparedPolicy;
 use super::Checker;
 use crate::policy_manager::sample_request;
 
-/// The endings of the names of headers that usually carry a credential.
-const CREDENTIAL_HEADERS: [&str; 7] = ["authorization", "auth", "cookie", "key", "password", "secret", "token"];
-
 impl Checker {
     /// An unreadable file also ends the use of the earlier secret, because the services may no longer accept it.
     pub(super) fn load_secret(&self, config: &Config) {
@@ -20,27 +17,17 @@ impl Checker {
         self.inner.context.engine.prober.set_secret(secret);
     }
 
-    /// What an operator who stages this check should know about its credential.
+    /// Warns an operator who stages this check if this super lacks its credential.
     pub async fn secret_warnings(&self, check: PreparedPolicy, config: &str) -> Vec<String> {
         let Some(request) = sample_request(check, config).await else { return Vec::new() };
-        let mut warnings = Vec::new();
-        if self.inner.context.engine.prober.lacks_secret_for(&request) {
-            warnings.push(format!(
-                "the check uses {PLACEHOLDER}, but this super has no secret, so its checks would not count; set \
-                 `checks.secret_file` to a readable file on each super, and reload them"
-            ));
+        if !self.inner.context.engine.prober.lacks_secret_for(&request) {
+            return Vec::new();
         }
 
-        let is_credential = |name: &str| CREDENTIAL_HEADERS.iter().any(|end| name.to_ascii_lowercase().ends_with(end));
-        if let Some((name, _)) = request.headers.iter().find(|(name, _)| is_credential(name))
-            && !request.needs_secret()
-        {
-            warnings.push(format!(
-                "the header `{name}` may contain a credential, and a policy is public; if so, revoke the credential, write \
-                 {PLACEHOLDER} in its place, and put a new one into each super's `checks.secret_file`"
-            ));
-        }
-        warnings
+        vec![format!(
+            "the check uses {PLACEHOLDER}, but this super has no secret, so its checks would not count; set \
+             `checks.secret_file` to a readable file on each super, and reload them"
+        )]
     }
 }
 
@@ -68,7 +55,8 @@ mod tests {
 
         let component = config::builtin::find("check-http").unwrap().component;
         let two_requests = format!(r#"{{"files":{{"/a":"{:064}"}},"max_age":1}}"#, 0);
-        let stage = |config| policies.stage_candidate(Slot::Check, component.into(), config, AuthMethod::Socket, None);
+        let stage =
+            |config| policies.stage_candidate(Slot::Check, component.into(), config, false, AuthMethod::Socket, None);
 
         for (level, is_accepted) in [(FeatureLevel::SEVEN, false), (FeatureLevel::EIGHT, true)] {
             group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();

@@ -295,6 +295,10 @@ pub(super) fn command_for(key: &FileKey, entry: &FileEntry, own: &BTreeMap<Slot,
         (FileKey::Setting(name), FileValue::Setting(value)) => set_command(name, value),
         (FileKey::Policy(slot), FileValue::Policy(digest)) => {
             match own.get(slot).filter(|own| own.change.as_ref().is_some_and(|change| change.policy == *digest)) {
+                // Visitors read alerts, and the config of a check that is not stored may contain a credential.
+                Some(own) if *slot == Slot::Check => {
+                    stage_command(*slot, &PolicySource { config: "JSON".into(), ..own.source.clone() })
+                }
                 Some(own) => stage_command(*slot, &own.source),
                 None => format!("pingward policy stage {slot} COMPONENT --policy-config JSON --activate"),
             }

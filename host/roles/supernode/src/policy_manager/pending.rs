@@ -162,7 +162,7 @@ impl PolicyManager {
     async fn stage_change(&self, change: &PendingChange) -> Option<StagingResult> {
         let manager = self.clone();
         let PendingChange { slot, source, bytes, by, .. } = change.clone();
-        let stage = async move { manager.stage_candidate(slot, bytes, &source.config, by, None).await };
+        let stage = async move { manager.stage_candidate(slot, bytes, &source.config, false, by, None).await };
         if !change.is_slow() {
             return Some(stage.await);
         }

@@ -114,6 +114,7 @@ impl PolicyManager {
         slot: Slot,
         bytes: Arc<[u8]>,
         config: &str,
+        declare_public: bool,
         by: AuthMethod,
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
@@ -122,7 +123,7 @@ impl PolicyManager {
         self.require("a component of more than 4 MiB", feature_for_size(bytes.len()))?;
 
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
-        let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), limits).await? {
+        let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), declare_public, limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
@@ -193,11 +194,31 @@ impl PolicyManager {
         Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
     }
 
-    /// Checks a component for admission, without changing anything.
+    /// Checks a component for admission, without changing anything. Only `declare_public` admits a check with a new
+    /// credential in its headers.
     ///
     /// # Errors
     /// [`PolicyError::Compiler`] when the compiling thread panicked.
     pub async fn admit(
+        &self,
+        slot: Slot,
+        bytes: Arc<[u8]>,
+        config: String,
+        declare_public: bool,
+        limits: LimitSettings,
+    ) -> Result<Result<Admitted, Findings>, PolicyError> {
+        let result = self.admit_to_sandbox(slot, bytes, config.clone(), limits).await?;
+        if slot == Slot::Check
+            && !declare_public
+            && let Ok(admitted) = &result
+            && let Some(finding) = Box::pin(self.find_new_credential(admitted, &config, limits)).await?
+        {
+            return Ok(Err(Findings(vec![finding])));
+        }
+        Ok(result)
+    }
+
+    pub(super) async fn admit_to_sandbox(
         &self,
         slot: Slot,
         bytes: Arc<[u8]>,

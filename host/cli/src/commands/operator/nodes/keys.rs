@@ -40,8 +40,8 @@ impl Admit {
         let Self { key, terms, reason, connection } = self;
         let api = connection.operator_api()?;
         let route = format!("/v1/keys/{key}/admit");
-        let TermsOptions { class, owner, endpoint, server_name } = terms;
-        let body = AdmitBody { class, owner, endpoint, server_name, reason };
+        let TermsOptions { class, owner, endpoint, server_name, publicity } = terms;
+        let body = AdmitBody { class, owner, endpoint, server_name, declare_public: publicity.declare_public, reason };
 
         let answer = api.send(Method::POST, &route, &body).await?;
         connection.output.show(&answer, |answer: &Changed| match answer.changed {

@@ -10,10 +10,12 @@ use commands::client::{ApiClient, decode, is_outcome_unknown};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
+use commands::options::publicity::PublicityOptions;
 use commands::options::values::{name, reason};
 use commands::text::{Columns, field, pluralize, sentence};
 use http::Method;
 use kernel::base::plain;
+use kernel::members::labels::WEIGHT;
 use serde_json::Value;
 
 use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names, unusable_rows};
@@ -22,8 +24,6 @@ use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, Skip
 const SHOWN_CHANGES: usize = 10;
 /// Most bytes of a label's value that serves as an example.
 const EXAMPLE_BYTES: usize = 40;
-const PUBLIC_URLS: &str =
-    "the URLs of a list become public, unless the supers set `rest.public = false`; put no provider's key into them";
 
 /// Make the nodes of a list equal to a file of URLs
 ///
@@ -32,12 +32,14 @@ const PUBLIC_URLS: &str =
 /// history back if the row returns. Nodes that joined with a follower are never changed.
 ///
 /// FILE is CSV or JSON with a column `url`, or has one URL per line. A column `id` identifies a node when its URL
-/// changes, and further columns become public labels. `pingward check --from FILE` tries a file without a cluster.
+/// changes. `pingward check --from FILE` tries a file without a cluster.
 ///
-/// Without --labels, the list keeps its labels. The command fails if the column of one is missing or unusable.
+/// URLs and labels are public. Without --labels, only these columns become labels: `weight`, `country`, `country_code`,
+/// `region`, `continent`, the list's present labels, and those that an active policy reads. The command fails if the
+/// column of a present label is missing or unusable.
 ///
 /// If a row is unreadable, for example by a typo, or the cluster refuses it, the node with its id or URL stays as it is.
-/// The other rows apply, and the exit code is 1.
+/// The other rows apply, and the exit code is 1. The cluster refuses a new URL that seems to contain a key.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes sync mirrors.csv
@@ -62,6 +64,8 @@ pub struct SyncList {
     /// Accept a file that is empty, or that drops several nodes and more than a fifth of the list
     #[arg(long)]
     allow_shrink: bool,
+    #[command(flatten)]
+    publicity: PublicityOptions,
     /// Show all changes, and make none
     #[arg(long)]
     dry_run: bool,
@@ -78,7 +82,6 @@ pub struct SyncList {
 struct Outcome {
     synced: ListSynced,
     skipped: SkippedLines,
-    notes: Vec<String>,
     json: Value,
 }
 
@@ -86,7 +89,7 @@ impl SyncList {
     pub async fn run(self) -> Result<(), Failure> {
         let source = ListSource::read(&self.file, &self.reading)?;
         let api = self.connection.operator_api()?;
-        let file = source.into_list(&self.columns, &self.labels_to_keep(&api).await?)?;
+        let file = source.into_list(&self.columns, &self.chosen_labels(&api).await?)?;
         let output = self.connection.output;
 
         // A super keeps the member of a row that has an id and no valid URL.
@@ -96,6 +99,7 @@ impl SyncList {
             rows: file.rows.iter().cloned().map(ListRowBody::from).chain(unreadable).collect(),
             dry_run: true,
             allow_shrink: self.allow_shrink,
+            declare_public: self.publicity.declare_public,
             preview_digest: None,
             reason: self.reason.clone(),
         };
@@ -145,13 +149,17 @@ impl SyncList {
         check_complete(&done)
     }
 
-    /// The keys of the labels that the list has; empty for a new list, or if `--labels` chooses them.
-    async fn labels_to_keep(&self, api: &ApiClient) -> Result<BTreeSet<String>, Failure> {
+    /// The keys of the labels that the list has or an active policy reads; empty if `--labels` chooses them.
+    async fn chosen_labels(&self, api: &ApiClient) -> Result<BTreeSet<String>, Failure> {
         if self.columns.has_labels() {
             return Ok(BTreeSet::new());
         }
-        let lists = api.read::<Lists>("/v1/lists").await?.lists;
-        Ok(lists.into_iter().filter(|list| list.name == self.list).flat_map(|list| list.label_keys).collect())
+
+        let Lists { lists, mut policy_label_keys } = api.read("/v1/lists").await?;
+        // The weight is always chosen. Here it means that the list has weights, which an empty column must not remove.
+        policy_label_keys.remove(WEIGHT);
+        let present = lists.into_iter().filter(|list| list.name == self.list).flat_map(|list| list.label_keys);
+        Ok(present.chain(policy_label_keys).collect())
     }
 
     /// Fails if nodes would lose a label because its column is missing. Only `--labels` removes a label in that way.
@@ -183,17 +191,13 @@ impl SyncList {
             }
         }
 
-        let is_new_list = synced.added > 0 && synced.added == synced.members;
-        let mut notes = file.notes.clone();
-        notes.extend(is_new_list.then(|| PUBLIC_URLS.to_owned()));
-
         if let Some(fields) = json.as_object_mut() {
             fields.insert("dry_run".into(), (self.dry_run || body.dry_run && has_changes(&synced)).into());
             fields.insert("skipped".into(), skipped.json());
             fields.insert("labels".into(), file.label_keys.clone().into());
-            fields.insert("notes".into(), notes.clone().into());
+            fields.insert("notes".into(), file.notes.clone().into());
         }
-        Ok(Outcome { synced, skipped, notes, json })
+        Ok(Outcome { synced, skipped, json })
     }
 
     fn preview_text(&self, outcome: &Outcome, file: &ListFile) -> String {
@@ -203,7 +207,7 @@ impl SyncList {
         if !file.label_keys.is_empty() {
             text += &labels_text(file);
         }
-        text.extend(outcome.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
+        text.extend(file.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
         text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
         text
     }

@@ -7,12 +7,14 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
+use api::problem::Code;
 use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, ShadowView, StagedView, to_json};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
+use commands::options::publicity::PublicityOptions;
 use commands::options::values::slot;
 use commands::text::{field, note, pairs, pluralize, sentences, short};
 use config::json::ConfigInput;
@@ -45,7 +47,7 @@ use crate::commands::operator::change::diff_lines;
 /// removes a key. With a component, it is the whole config.
 ///
 /// The config is public, and stays in the history. For a check's credential, write {secret}: each super replaces it
-/// with the content of its `checks.secret_file`.
+/// with the content of its `checks.secret_file`. A check with a new credential in its headers is refused.
 #[derive(Debug, Args)]
 #[command(mut_group("activation", |group| group.requires("activate").conflicts_with("dry_run")))]
 #[command(after_help = "Examples:
@@ -62,6 +64,8 @@ pub struct Stage {
     /// The keys to change, or with a component the whole config: JSON or TOML, or a file with it. The default is the config with which a policy of this name was active last, or else {}
     #[arg(long, value_name = "JSON|TOML|FILE|-")]
     policy_config: Option<String>,
+    #[command(flatten)]
+    publicity: PublicityOptions,
     /// Stage nothing: run the policy on past rounds of the active one, with that one's memory, and show which decisions would differ
     #[arg(long)]
     dry_run: bool,
@@ -107,10 +111,12 @@ impl Stage {
         let component = file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
 
-        // A command that fails may have staged the policy too.
+        // A command that fails may have staged the policy too, unless the super has not admitted it.
         let publicity = config.as_ref().filter(|config| !config.is_empty()).map(|_| publicity_note(self.slot));
         let result = Box::pin(self.stage(api, component, config)).await;
-        if let Some(publicity) = publicity {
+        if let Some(publicity) = publicity
+            && !result.as_ref().is_err_and(|failure| failure.has_code(Code::NotAdmitted))
+        {
             note(&publicity);
         }
         result
@@ -141,7 +147,7 @@ impl Stage {
                 let began = Instant::now();
                 if !self.dry_run
                     && let Some(answer) =
-                        Box::pin(upload::send_digest(&api, &route, &active.component, &config)).await?
+                        Box::pin(upload::send_digest(&api, &route, &active.component, &config, self.publicity)).await?
                 {
                     return Box::pin(self.finish(&api, answer, began.elapsed())).await;
                 }
@@ -168,7 +174,7 @@ impl Stage {
         }
 
         let began = Instant::now();
-        let answer = Box::pin(upload::send(&api, &route, &component, &config)).await?;
+        let answer = Box::pin(upload::send(&api, &route, &component, &config, self.publicity)).await?;
         if self.dry_run {
             return self.connection.output.show(&answer, |answer| self.dry_run_text(answer));
         }

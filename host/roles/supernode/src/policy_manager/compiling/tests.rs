@@ -135,7 +135,7 @@ async fn large_and_small_components_do_not_wait_for_each_other() {
     // The padding is a custom section of 4 MiB without a name.
     let padded = [config::builtin::BAN.component, &[0, 0x80, 0x80, 0x80, 2], &vec![0; 4 << 20]].concat();
     let other_change = policies.inner.change_lock.lock().await;
-    let staging = policies.stage_candidate(Slot::Ban, padded.into(), "{}", kernel::AuthMethod::File, None);
+    let staging = policies.stage_candidate(Slot::Ban, padded.into(), "{}", false, kernel::AuthMethod::File, None);
     let large = timeout(HANG * 5, staging).await.unwrap().unwrap().unwrap().policy;
     drop(other_change);
 

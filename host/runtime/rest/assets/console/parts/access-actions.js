@@ -7,7 +7,7 @@ import { status } from "../lib/live.js";
 import { hasRole, session } from "../lib/session.js";
 import { createInvitationSecret, createOperatorToken, encodeFollowerToken } from "../lib/tokens.js";
 import { Facts, Notice, code } from "./basics.js";
-import { ExactField, KeyField, LengthField, readLength } from "./fields.js";
+import { ExactField, KeyField, LengthField, PublicityField, readLength, readPublicity } from "./fields.js";
 
 const MAX_INVITATION_MS = 30 * 86_400_000;
 const MAX_USES = 1_000_000;
@@ -28,12 +28,17 @@ const secretView = (text, use) => html`<div class="stack secret">
 const TermsFields = () => html`
   <label>Class, if policies use one<input name="class" type="number" min="0" /></label>
   <${KeyField} label="Owner key, if another key owns the points" name="owner" />
-  ${hasRole(session.get(), "admin") && html`<${ExactField} label="Approved endpoint, if any, such as mirror.example.org:443/debian" name="endpoint" />`}`;
+  ${
+    hasRole(session.get(), "admin") &&
+    html`<${ExactField} label="Approved endpoint, if any, such as mirror.example.org:443/debian" name="endpoint" />
+      <${PublicityField} what="the endpoint" />`
+  }`;
 
 const readTerms = (values) => ({
   class: values.class ? Number(values.class) : undefined,
   owner: values.owner?.trim().toLowerCase() || undefined,
   endpoint: values.endpoint?.trim() || undefined,
+  ...readPublicity(values),
 });
 const termsFacts = (terms) => ({ Class: terms.class, Owner: code(terms.owner), Endpoint: code(terms.endpoint) });
 

@@ -9,6 +9,16 @@ const UNIT_MS = { minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
 export const ExactField = ({ label, ...props }) => html`
   <label>${label}<input autocapitalize="off" autocomplete="off" spellcheck=${false} ...${props} /></label>`;
 
+/** The field `declare_public`, which is empty unless the operator overrules the super. `what` is the subject of its label. */
+export const PublicityField = ({ what }) => html`
+  <label>If ${what} seems to contain a secret<select name="declare_public">
+    <option value="">Refuse it</option>
+    <option value="true">Declare it public</option>
+  </select></label>`;
+
+/** A super of an earlier release refuses the field, so it is sent only if it is set. */
+export const readPublicity = (values) => (values.declare_public ? { declare_public: true } : {});
+
 export const KeyField = (props) =>
   html`<${ExactField} pattern="\\s*[0-9a-fA-F]{64}\\s*" title="64 hex digits" ...${props} />`;
 

@@ -5,7 +5,7 @@ import { get, send } from "../lib/api.js";
 import { compareTexts, count, exactDuration, nodeName, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { Facts, Notice, badge, code } from "./basics.js";
-import { ExactField, LengthField, readLength } from "./fields.js";
+import { ExactField, LengthField, PublicityField, readLength, readPublicity } from "./fields.js";
 
 const ANSWER_LENGTH = 1_000;
 
@@ -99,7 +99,8 @@ export const approveEndpoint = (node) => ({
     <p>Supers then check this endpoint instead of the node's own address, and the pool publishes it.</p>
     <${ExactField} label="Endpoint, such as mirror.example.org:443/debian" name="endpoint" defaultValue=${node.endpoint} required />
     <${ExactField} label="Server name for HTTP and TLS, if it is not the endpoint's host" name="name"
-      defaultValue=${node.endpoint?.startsWith(`${node.server_name}:`) ? "" : node.server_name} />`,
+      defaultValue=${node.endpoint?.startsWith(`${node.server_name}:`) ? "" : node.server_name} />
+    <${PublicityField} what="the endpoint" />`,
   async preview(values) {
     const [endpoint, name] = [values.endpoint.trim(), values.name.trim() || undefined];
     const now = await get(`v1/nodes/${node.node}`);
@@ -111,7 +112,7 @@ export const approveEndpoint = (node) => ({
         const done = await send(
           "PUT",
           `v1/nodes/${node.node}/endpoint`,
-          { endpoint, server_name: name, reason },
+          { endpoint, server_name: name, ...readPublicity(values), reason },
           { key },
         );
         return `Supers check ${nodeName(node)} at ${done.endpoint}.`;

@@ -43,22 +43,24 @@ const download = async (policy) =>
   (await request(`v1/history/components/${policy.component}`, { timeoutMs: COMPILE_TIMEOUT_MS })).blob();
 
 /** `component` is a file, or the name of a built-in one. */
-async function upload(path, component, config) {
+async function upload(path, component, config, isDeclaredPublic) {
   const body = new FormData();
   body.set(typeof component === "string" ? "builtin" : "component", component);
   body.set("config", config);
+  if (isDeclaredPublic) body.set("declare_public", "true");
   return (await request(path, { method: "POST", body, timeoutMs: COMPILE_TIMEOUT_MS })).json();
 }
 
 const dryRun = (slot, component, config) => upload(`v1/policies/${slot}?dry_run=true`, component, config);
-const describe = (slot, component, config) => upload(`v1/policies/${slot}?preview=true`, component, config);
+const describe = (slot, component, config, isDeclaredPublic) =>
+  upload(`v1/policies/${slot}?preview=true`, component, config, isDeclaredPublic);
 const dryRunReport = ({ differences }) => html`<${Differences} report=${differences} />
   <p class="muted">${withCode("Only rounds of the active policy are compared. For more, run `pingward policy backtest`.")}</p>`;
 
 /** The trial comes first, so that its result is in view. */
-function checkPreview(diff, readComponent, config) {
+function checkPreview(diff, readComponent, config, isDeclaredPublic) {
   const run = async (node) =>
-    upload(`v1/policies/check?try_on=${encodeURIComponent(node)}`, await readComponent(), config);
+    upload(`v1/policies/check?try_on=${encodeURIComponent(node)}`, await readComponent(), config, isDeclaredPublic);
   return html`<${CheckTrial} run=${run} /><${ChangedValues} diff=${diff} none=${NO_CHANGE} isBrief />`;
 }
 
@@ -128,7 +130,7 @@ export const stage = (slot, active) => ({
   needs: "admin",
   hasNoReason: true,
   fields: html`<${PolicyFields} slot=${slot} active=${active} describe=${(name) => describe(slot, name, "{}")} />`,
-  async preview({ source, file, config: text }) {
+  async preview({ source, file, config: text, declare_public: isDeclaredPublic }) {
     if (file?.size > MAX_COMPONENT_BYTES) {
       throw new Problem({
         detail: `${file.name} is larger than 32 MiB`,
@@ -138,17 +140,17 @@ export const stage = (slot, active) => ({
     // The super might have another active policy by the confirmation, so the component is sent along.
     const config = checkJson(text.trim() || "{}");
     const component = file ?? (source === ACTIVE ? await download(active) : source);
-    const candidate = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config);
+    const candidate = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config, isDeclaredPublic);
     const changes = html`<${ChangedValues} diff=${candidate.diff} none=${NO_CHANGE} />
       ${decidesRounds(slot) ? dryRunReport(candidate) : SIGNING_DRY_RUN}`;
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
         ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
         ${candidate.handover.warnings.map(warningParagraph)}
-        ${slot === "check" ? checkPreview(candidate.diff, () => component, config) : changes}
+        ${slot === "check" ? checkPreview(candidate.diff, () => component, config, isDeclaredPublic) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {
-        const staged = await upload(`v1/policies/${slot}`, component, config);
+        const staged = await upload(`v1/policies/${slot}`, component, config, isDeclaredPublic);
         const removed = staged.removed ? ` It replaces the candidate ${policyName(staged.removed)}.` : "";
         const waits = isApproved(staged)
           ? ""

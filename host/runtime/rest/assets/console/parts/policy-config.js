@@ -4,6 +4,7 @@ import { html, useState } from "../vendor/preact.js";
 import { NONE, capitalize } from "../lib/format.js";
 import { useOnce } from "../lib/resource.js";
 import { Loaded, Notice, withCode } from "./basics.js";
+import { PublicityField } from "./fields.js";
 import { Table } from "./table.js";
 
 const show = (value) => (value == null ? NONE : JSON.stringify(value));
@@ -177,5 +178,6 @@ export function PolicyFields({ slot, active, describe }) {
         ${sources.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
       </select>
     </label>
-    <${SourceFields} key=${source} source=${source} active=${active} describe=${describe} />`;
+    <${SourceFields} key=${source} source=${source} active=${active} describe=${describe} />
+    ${slot === "check" && html`<${PublicityField} what="a header" />`}`;
 }

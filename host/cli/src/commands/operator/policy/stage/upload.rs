@@ -7,6 +7,7 @@ use api::problem::Code;
 use api::view::PoliciesView;
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use commands::options::publicity::PublicityOptions;
 use commands::text::note;
 use kernel::Digest;
 use kernel::base::format::format_duration;
@@ -18,23 +19,33 @@ const QUIET_TIME: Duration = Duration::from_secs(15);
 /// The share of the component for which a line appears, percent.
 const STEP_PERCENT: u64 = 10;
 
+/// The name and the content of one part of a form.
+type Part<'a> = (&'static str, &'a [u8]);
+
 /// Stages a component that the cluster has already. `None` if it has not, or if the super is of an earlier release.
 pub(super) async fn send_digest(
     api: &ApiClient,
     route: &str,
     component: &str,
     config: &str,
+    publicity: PublicityOptions,
 ) -> Result<Option<Value>, Failure> {
-    match api.upload(route, &[("component_digest", component.as_bytes()), ("config", config.as_bytes())]).await {
+    match api.upload(route, &form(("component_digest", component.as_bytes()), config, publicity)).await {
         Err(failure) if failure.has_code(Code::BadForm) => Ok(None),
         answer => answer.map(Some),
     }
 }
 
-pub(super) async fn send(api: &ApiClient, route: &str, component: &[u8], config: &str) -> Result<Value, Failure> {
+pub(super) async fn send(
+    api: &ApiClient,
+    route: &str,
+    component: &[u8],
+    config: &str,
+    publicity: PublicityOptions,
+) -> Result<Value, Failure> {
     let digest = Digest::of(component);
     if !policy::compiles_quickly(component.len())
-        && let Some(answer) = send_digest(api, route, &digest.to_string(), config).await?
+        && let Some(answer) = send_digest(api, route, &digest.to_string(), config, publicity).await?
     {
         return Ok(answer);
     }
@@ -44,11 +55,19 @@ pub(super) async fn send(api: &ApiClient, route: &str, component: &[u8], config:
         note("waiting while the super compiles it");
     }
 
-    let parts = [("component", component), ("config", config.as_bytes())];
+    let parts = form(("component", component), config, publicity);
     tokio::select! {
         answer = api.upload(route, &parts) => answer,
         never = show_progress(api, digest) => match never {},
     }
+}
+
+fn form<'a>(component: Part<'a>, config: &'a str, publicity: PublicityOptions) -> Vec<Part<'a>> {
+    let mut parts = vec![component, ("config", config.as_bytes())];
+    if publicity.declare_public {
+        parts.push(("declare_public", b"true"));
+    }
+    parts
 }
 
 async fn show_progress(api: &ApiClient, component: Digest) -> Infallible {

@@ -1,0 +1,60 @@
+//! Keeps a check with a credential out of the log, which would publish it for good.
+
+use kernel::checks::secret::PLACEHOLDER;
+use kernel::policies::interface::{LimitSettings, Slot};
+use policy::{Admitted, Finding};
+
+use super::{PolicyError, PolicyManager, sample_request};
+
+const CHECK: &str = "credential";
+
+impl PolicyManager {
+    /// Why this check must not be stored. Alerts and logs repeat the finding, so it quotes no value.
+    pub(super) async fn find_new_credential(
+        &self,
+        check: &Admitted,
+        config: &str,
+        limits: LimitSettings,
+    ) -> Result<Option<Finding>, PolicyError> {
+        let Some(request) = sample_request(check.policy.clone(), config).await else {
+            let message = "the check has built no request, so its headers cannot be examined".into();
+            let hint = "try it with `pingward check URL`, and stage it again".into();
+            return Ok(Some(Finding { check: CHECK, message, hint }));
+        };
+        if request.credentials().next().is_none() {
+            return Ok(None);
+        }
+
+        let published = self.published_headers(limits).await?;
+        let Some((name, _)) = request.credentials().find(|header| !published.contains(header)) else { return Ok(None) };
+        Ok(Some(Finding {
+            check: CHECK,
+            message: format!("the header `{name}` seems to contain a credential, and would become public"),
+            hint: format!(
+                "write {PLACEHOLDER} in place of the credential, and put that into each super's `checks.secret_file`; if \
+                 the value is no secret, stage the policy with `--declare-public`"
+            ),
+        }))
+    }
+
+    /// The headers of the checks that the cluster has. Refusing them again would hide nothing, and block other changes.
+    async fn published_headers(&self, limits: LimitSettings) -> Result<Vec<(String, String)>, PolicyError> {
+        let stored: Vec<_> = self.inner.group.read(|state| {
+            let checks = state.policies.values().filter(|row| row.slot == Slot::Check);
+            checks
+                .filter_map(|row| Some((state.components.get(&row.component).cloned()?, row.config.clone())))
+                .collect()
+        });
+
+        let mut headers = Vec::new();
+        for (bytes, config) in stored {
+            // The loader may not have the policy yet, as just after a start.
+            if let Ok(check) = self.admit_to_sandbox(Slot::Check, bytes, config.clone(), limits).await?
+                && let Some(request) = sample_request(check.policy, &config).await
+            {
+                headers.extend(request.headers);
+            }
+        }
+        Ok(headers)
+    }
+}
