@@ -121,16 +121,34 @@ pub fn shortened(text: &str, max_bytes: usize) -> String {
     format!("{}…", start.split_at(start.floor_char_boundary(max_bytes)).0)
 }
 
-/// The [`line()`] of a text that cannot mention a channel or disguise a link. Chats have no common way to escape their
-/// markup, so it becomes full-width characters. `&` is among them, because some chats decode `&#64;` before they look
-/// for mentions.
+/// The [`line()`] of a text that cannot mention a channel or become a link. Chats have no common way to escape their
+/// markup, so it becomes similar characters. `&` is among them, because some chats decode `&#64;` before they look for
+/// mentions.
 pub fn for_chat(text: &str) -> String {
     let text =
         line(text).replace('@', "\u{ff20}").replace('<', "\u{ff1c}").replace('[', "\u{ff3b}").replace('&', "\u{ff06}");
-    // Alerts name these sections of the config file. Before a space, a bracket begins no link.
-    ["reward", "ban", "signing", "check"]
-        .iter()
-        .fold(text, |text, slot| text.replace(&format!("\u{ff3b}policy.{slot}] "), &format!("[policy.{slot}] ")))
+    text.split_inclusive(' ').map(without_link).collect()
+}
+
+/// Replaces the dots and colons by which chats find a bare URL, host name or IP address in a word. Those of numbers and
+/// times stay, and so does the punctuation at its end.
+fn without_link(word: &str) -> String {
+    let inner = word.trim_end_matches(|c: char| c == ' ' || c.is_ascii_punctuation());
+    let is_number = !inner.contains(|c: char| c.is_alphabetic() || !c.is_ascii()) && inner.matches('.').count() < 3;
+
+    let mut safe = String::with_capacity(word.len());
+    for (at, c) in word.char_indices() {
+        let (before, rest) = word.split_at(at);
+        let may_end_scheme = !before.ends_with(|c: char| c.is_ascii_digit()) || rest.starts_with(":/");
+        safe.push(match c {
+            _ if at >= inner.len() => c,
+            // Host names may be written with the full-width dot, but not with this one.
+            '.' if !is_number => '\u{2024}',
+            ':' if may_end_scheme => '\u{ff1a}',
+            _ => c,
+        });
+    }
+    safe
 }
 
 /// The [`line()`] of a text with a `'` before whatever spreadsheet programs would run as a formula. In many countries they
@@ -202,6 +220,24 @@ mod tests {
     fn a_long_line_is_cut_between_characters() {
         assert_eq!(shortened("red \u{1b}[31m\nüß\u{202e}", 99), "red \\u001b[31m üß\\u202e");
         assert_eq!([shortened("äää", 5), shortened("äää", 6), shortened("\u{7}ab", 7)], ["ää…", "äää", "\\u0007a…"]);
+    }
+
+    #[test]
+    fn no_text_becomes_a_link_in_a_chat() {
+        for (text, safe) in [
+            ("[policy.reward] is wrong](https://a.example/x)", "［policy․reward] is wrong](https：//a․example/x)"),
+            ("<https://a.example|console>", "＜https：//a․example|console>"),
+            ("see a.example, or www.163.com.", "see a․example, or www․163․com."),
+            ("a.*example* пример.рф", "a․*example* пример․рф"),
+            ("10.0.0.1:80/x 10.0.0.1", "10․0․0․1:80/x 10․0․0․1"),
+            ("http://intranet s3://b http://[::1]/", "http：//intranet s3：//b http：//［：：1]/"),
+            ("mailto:a tel:112", "mailto：a tel：112"),
+        ] {
+            assert_eq!(for_chat(text), safe);
+        }
+
+        let usual = "a is down: 99.5 % (0.16.0), since 2027-01-31 11:49:42Z. Wait... sha256:ab";
+        assert_eq!(for_chat(usual), usual);
     }
 
     #[test]

@@ -127,6 +127,28 @@ async fn each_text_fits_a_chat_and_mentions_nobody() {
 }
 
 #[test]
+fn the_only_links_of_a_text_lead_to_the_console() {
+    let quote = "[policy.ban] is wrong](https://other.test/login) www.other.test";
+    for count in [1, 3, 30] {
+        let mut notifications = Vec::from_iter((0..count).map(|number| down(number, quote)));
+        for one in &mut notifications {
+            one.name = Some("other.test".into());
+            one.text = quote.into();
+            one.summary.as_mut().unwrap().advice = quote.into();
+            one.groups = vec![GroupCount { label: "site".into(), value: quote.into(), up: 0, total: 30 }];
+        }
+
+        let message = Message { notifications, ..Message::default() };
+        let body = body(&message);
+        for text in [body["text"].as_str().unwrap(), body["content"].as_str().unwrap(), &message.text(MAIL_BYTES)] {
+            assert!(text.contains("other․test") && text.contains("https://ward.example/#/"), "{text}");
+            let rest = text.replace("https://ward.example/#/", "");
+            assert!(["[", "://", "www.", ".test"].iter().all(|part| !rest.contains(part)), "{text}");
+        }
+    }
+}
+
+#[test]
 fn bans_that_differ_only_in_their_ends_share_a_line() {
     let bans = [(1, 4_000), (2, 12_000), (3, 8_000)].map(|(number, until_ms)| {
         about(number, |subject| subject.standing(Standing::Banned, None, Some(until_ms), None))
