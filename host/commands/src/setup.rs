@@ -3,6 +3,7 @@
 pub mod completions;
 pub mod config;
 pub mod doctor;
+mod gitignore;
 pub mod health;
 pub mod init;
 pub mod join;

@@ -41,6 +41,17 @@ pub fn render(role: Role, mut values: BTreeMap<&str, String>) -> String {
     text
 }
 
+/// Whether the text of a config file may contain a secret. A webhook's URL is one, and so are the arguments of some
+/// commands.
+pub fn may_have_secret(text: &str) -> bool {
+    let Ok(file) = text.parse::<toml::Table>() else { return true };
+    let names = [keys::WEBHOOK.name, keys::NOTIFY_COMMAND.name, keys::HEALTH_COMMAND.name];
+    names
+        .iter()
+        .filter_map(|name| name.split_once('.'))
+        .any(|(section, key)| file.get(section).is_some_and(|section| section.get(key).is_some()))
+}
+
 /// The chosen keys of a section, or else its example. Empty if it has neither.
 fn section_text(role: Role, section: &str, values: &BTreeMap<&str, String>) -> String {
     let mut chosen = String::new();

@@ -1,5 +1,7 @@
 //! Nodes of every role join with one command, and `doctor` finds what keeps a node from working.
 
+mod secrets;
+
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 

@@ -12,10 +12,11 @@ use local::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 
-use super::{machine, obstacles};
+use super::{gitignore, machine, obstacles};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
+use crate::files::write_failure;
 use crate::options::output::OutputOptions;
 use crate::options::values::{assignment, name, role, server_name, service_path};
 use crate::program::Program;
@@ -26,8 +27,8 @@ const DEFAULT_CLUSTER: &str = "lab";
 /// Write a commented config and a key for a new node
 ///
 /// Writes DIR/node.key, and DIR/node.toml with the chosen settings and some examples. `pingward config show` lists all
-/// keys. Existing files are never overwritten. It warns of what would keep the node from starting, such as a port in
-/// use or an invalid policy.
+/// keys. It adds rules to DIR/.gitignore that keep keys, tokens and data out of Git, and overwrites no other file. It
+/// warns of what would keep the node from starting, such as a port in use or an invalid policy.
 ///
 /// A number at the end of the name (follower-2) sets the ports, so that nodes on one machine do not collide. A follower
 /// uses connect_port 7100 + number and REST port 8080 + number, or any free ports if its name has no number. A
@@ -230,9 +231,11 @@ impl NewNode {
         Ok(config::parse(&self.options.dir.join("node.toml"), &self.text()?, &config::environment())?)
     }
 
-    /// Creates the key unless it exists. Returns whether it is new.
+    /// Creates the key unless it exists, and hides the node's secrets from Git. Returns whether the key is new.
     pub fn write_key(&self) -> Result<bool, Failure> {
         let config = self.config()?;
+        gitignore::write(&config, &self.text()?)
+            .map_err(|error| write_failure(&gitignore::path_of(&config), &error))?;
         Ok(NodeKey::load_or_create_for(&config.key_file, &config.data_dir).map_err(anyhow::Error::new)?.1)
     }
 

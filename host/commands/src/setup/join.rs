@@ -1,5 +1,6 @@
 //! `join`: sets up a node from a token, and runs it.
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
@@ -19,10 +20,9 @@ use net::joining::client::{Description, SetupClient, SetupError};
 use net::joining::token::{JoinToken, TOKEN_BYTES, TokenError, read_invitation};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
-use server::Options;
 
 use super::init::{NewNode, NodeOptions, folder_name, print_files};
-use super::{machine, run};
+use super::{gitignore, machine, run};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
@@ -34,13 +34,15 @@ use crate::program::Program;
 use crate::records::budget;
 use crate::text::note;
 
+pub(super) const TOKEN_VARIABLE: &str = "PINGWARD_JOIN_TOKEN";
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";
 
 /// Join a cluster with a token from its operator, and run the node
 ///
 /// The token names the role, the cluster and its supers. The command checks it with a super, chooses free ports, writes
-/// DIR/node.toml and DIR/node.key, and runs the node. A super or a validator is added to the cluster as soon as the
-/// supers can reach it. A follower's token may contain an invitation, which a closed network requires.
+/// DIR/node.toml, DIR/node.key and DIR/.gitignore, and continues as `pingward run`, without the token. A super or a
+/// validator is added to the cluster as soon as the supers can reach it. A follower's token may contain an invitation,
+/// which a closed network requires.
 ///
 /// If the folder has a config already, that node runs with its config. It needs the token only the first time. So a
 /// container can use this command at each start. A new token leads the node to supers that have moved.
@@ -50,8 +52,8 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
   pingward join TOKEN --dir my-mirror --service-port 80 --service-path /debian
   pingward join --from-file token.txt --advertise ward.example.org:7201 --no-run")]
 pub struct Join {
-    /// The token; other users of this machine can see it in the list of processes
-    #[arg(env = "PINGWARD_JOIN_TOKEN", hide_env_values = true)]
+    /// The token, as `pingward token create` has printed it
+    #[arg(env = TOKEN_VARIABLE, hide_env_values = true)]
     token: Option<String>,
     /// Read the token from a file
     #[arg(long, value_name = "FILE|-")]
@@ -103,7 +105,7 @@ impl Join {
         }
 
         if !self.no_run {
-            return run::run_node(program, config, &self.logs, Options::default());
+            return Err(run::replace_process(&file, &self.logs, self.output.output));
         }
 
         let printed = print_files(&config, self.output);
@@ -275,6 +277,8 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
         ));
     }
 
+    update_gitignore(&config);
+
     // A node deletes its token when the cluster has accepted it.
     let has_joined = data_dir::has_node_data(&config.data_dir)
         && token_file(&config.data_dir).try_exists().is_ok_and(|waits| !waits);
@@ -424,8 +428,20 @@ fn continue_without_token(file: &Path, failure: Failure) -> Result<Config, Failu
         return Err(failure);
     }
 
+    update_gitignore(&config);
     note(&format!("note: no usable token ({}); using the existing {}", failure.message, file.display()));
     Ok(config)
+}
+
+/// An existing node must start in any case, also with a full disk or from a folder that a container mounts read-only.
+fn update_gitignore(config: &Config) {
+    let text = config::input::read_text(&config.file, config::FILE_BYTES);
+    if let Err(error) = text.and_then(|text| gitignore::write(config, &text))
+        && error.kind() != ErrorKind::ReadOnlyFilesystem
+    {
+        let file = gitignore::path_of(config);
+        note(&format!("warning: cannot write {}, so keep this folder out of Git: {error}", file.display()));
+    }
 }
 
 fn store_token(config: &Config, token: &JoinToken) -> anyhow::Result<()> {

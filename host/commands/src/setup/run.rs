@@ -1,15 +1,20 @@
 //! `run`: runs one node until it is stopped.
 
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use clap::Args;
 use config::{self, Config};
 use server::{Options, PermanentFailure};
 
+use super::join::TOKEN_VARIABLE;
 use crate::failure::Failure;
 use crate::hooks::{self, test_message};
-use crate::options::logs::Logs;
+use crate::options::logs::{LogFormat, Logs};
+use crate::options::output::Format;
 use crate::program::Program;
 
 /// The Debian package runs each folder in here with an instance of this unit.
@@ -42,6 +47,9 @@ pub struct Run {
     /// Reload when the config file or its components change, as after SIGHUP
     #[arg(long)]
     watch_config: bool,
+    /// The --output of the `join` that this process was before; it applies to the error that ends the node
+    #[arg(id = "output", long = "error-format", value_name = "FORMAT", value_enum, hide = true)]
+    _error_format: Option<Format>,
     #[command(flatten)]
     logs: Logs,
 }
@@ -69,8 +77,30 @@ pub fn start_command(config: &Path) -> String {
     }
 }
 
+/// Replaces this process by `run`, so that neither its arguments nor its variables have a join token. Its id, its
+/// streams and its other variables stay, and so a service manager notices nothing. Returns only after a failure.
+pub(super) fn replace_process(config: &Path, logs: &Logs, output: Format) -> Failure {
+    let mut file = OsString::from("--config=");
+    file.push(config);
+
+    let mut arguments = vec!["run".into(), file];
+    arguments.extend(logs.log.as_ref().map(|filter| format!("--log={filter}").into()));
+    if logs.log_format == LogFormat::Json {
+        arguments.push("--log-format=json".into());
+    }
+    if output == Format::Json {
+        arguments.push("--error-format=json".into());
+    }
+
+    // Without /proc, the name by which the program was started still finds it.
+    let name = std::env::args_os().next().unwrap_or_default();
+    let program = std::env::current_exe().unwrap_or_else(|_| name.clone().into());
+    let error = Command::new(program).arg0(name).args(arguments).env_remove(TOKEN_VARIABLE).exec();
+    Failure::new(format!("cannot run the node: {error}"), format!("start it: {}", start_command(config)))
+}
+
 /// Runs a node until it is stopped.
-pub(super) fn run_node(program: &Program, config: Config, logs: &Logs, options: Options) -> Result<(), Failure> {
+fn run_node(program: &Program, config: Config, logs: &Logs, options: Options) -> Result<(), Failure> {
     let file = config.file.display().to_string();
     let _flush_guard = logs.start("info")?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();

@@ -82,6 +82,26 @@ async fn the_program_joins_earns_and_claims() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_running_program_has_no_token_in_the_list_of_processes() {
+    // A program in an emulator cannot execute itself.
+    if std::env::var("PINGWARD_FOLLOWER").is_ok_and(|line| line.contains(' ')) {
+        return;
+    }
+
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(dir.path()).await;
+    let key = cluster.join(dir.path());
+    let token = cluster.token(Role::Follower, Vec::new()).to_string();
+    let mut join = program(dir.path(), &format!("join {token} --dir mine"));
+    let follower = Process::spawn("mine", dir.path(), &mut join, Stdio::piped());
+    cluster.wait_until(|state| has_earned(state, &key)).await;
+
+    let shown = std::fs::read_to_string(format!("/proc/{}/cmdline", follower.id())).unwrap();
+    assert!(shown.contains("mine/node.toml") && !shown.contains(&token), "{shown}");
+    cluster.super_1.kill().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_embedded_follower_earns_and_says_goodbye() {
     let dir = tempfile::tempdir().unwrap();
     let cluster = Cluster::start(dir.path()).await;
