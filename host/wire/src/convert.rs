@@ -383,10 +383,12 @@ fn read_status(own: pb::Own, me: NodeId) -> Result<FollowerStatus, Malformed> {
 
     let causes =
         WarningCause::ALL.into_iter().filter(|cause| own.warning_causes.iter().any(|name| name == cause.name()));
+    let other_machine = own.other_machine.map(check_super_text).transpose()?;
     let warning = own.warning.map(check_super_text).transpose()?.map(|text| Warning {
         text,
         causes: causes.collect(),
         certificate: None,
+        other_machine: other_machine.map(Into::into),
     });
     let certificate = own.certificate_warning.map(check_super_text).transpose()?;
     let certificate = certificate.map(|text| Warning::about_certificate(own.certificate_until_ms, text));
@@ -423,6 +425,7 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         until_ms: own.until_ms,
         warning: warning.as_ref().map(|warning| sanitize_text(&warning.text)),
         warning_causes: warning.iter().flat_map(|warning| &warning.causes).map(ToString::to_string).collect(),
+        other_machine: warning.as_ref().and_then(|warning| warning.other_machine.as_deref()).map(sanitize_text),
         certificate_warning: certificate.as_ref().map(|certificate| sanitize_text(&certificate.text)),
         certificate_until_ms: certificate.map_or(0, |certificate| certificate.until_ms),
         checks: own.checks.map(checks::write_own),

@@ -274,6 +274,7 @@ async fn the_data_of_every_event_matches_its_schema() {
         observer: "super-1".into(),
         outcome: CheckOutcome::Failed,
         text: "answered 404".into(),
+        tried: None,
         duration_us: 9,
     };
     let checks = Some(OwnChecks { is_enforced: true, lines: vec![line] });

@@ -1,9 +1,12 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
+use std::io::{BufRead as _, BufReader};
+
 use cluster::kit::strikes::{LENIENT, assert_no_strike, kill_until};
 use cluster::kit::{
-    Site, find_member, free_address, free_port, get, last_round, repository, run, run_err, start_group, start_super,
-    until, wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
+    Site, find_member, free_address, free_port, get, last_round, repository, request, run, run_err, send_request,
+    start_group, start_super, until, wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing,
+    wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -77,6 +80,9 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
         .wait_for_line("that two machines use one key", |line| line.contains("two machines connect with the same key"));
     let shown = until("the other machine", || find_member(&site.api, "first").filter(|m| m["same_key"].is_string()));
     assert!(shown["same_key"] == "hidden" || shown["same_key"].as_str().unwrap().starts_with("127.0.0.1:"), "{shown}");
+    for site in [&first, &copy] {
+        assert_only_a_token_shows_the_other_machine(site);
+    }
     // One of the two keeps its stream and is paid. A pause of the machine can cost it several rounds, but no strike.
     wait_for_rounds(&site.api, 4);
     let before = find_member(&site.api, "first").unwrap()["earned"].as_i64().unwrap();
@@ -84,6 +90,47 @@ fn duplicate_key_is_reported_and_one_machine_stays_connected() {
     wait_for_round(&site.api, from + 4);
     wait_for_more_than(&site.api, "first", before);
     assert_no_strike(&site.api, "first", from + 1..);
+}
+
+/// The console shows what these routes return.
+fn assert_only_a_token_shows_the_other_machine(site: &Site) {
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let read = |path: &str, token: &str| {
+        let header = [("authorization", &*format!("Bearer {}", token.trim()))];
+        request(&site.api, "GET", path, if token.is_empty() { &[] } else { &header }, b"").unwrap().text
+    };
+
+    let address = until("the address", || {
+        let status = read("/v1/status", &token);
+        let (_, rest) = status.split_once("connects from 127.0.0.1:")?;
+        Some(format!("127.0.0.1:{}", rest.split(|c: char| !c.is_ascii_digit()).next()?))
+    });
+    until("the address in `status`", || site.run_ok(&["status", "--json"]).contains(&address).then_some(()));
+
+    let mut public = vec![until("the warning", || Some(read("/v1/status", "")).filter(|it| it.contains("same key")))];
+    public.extend(["/readyz", "/metrics", "/"].map(|path| read(path, "")));
+    public.push(read("/v1/status", "a-token-of-another-node"));
+    if get(&site.api, "/v1/status")["warning"].is_string() {
+        let events = BufReader::new(send_request(&site.api, "GET", "/v1/events", &[], b"").unwrap());
+        public.extend(events.lines().map(Result::unwrap).find(|line| line.contains("\"earned\"")));
+    }
+    assert!(public.iter().all(|text| !text.contains(&address)), "{address}: {public:#?}");
+}
+
+#[test]
+fn a_follower_with_private_reads_names_no_super_in_its_readiness() {
+    let folder = tempfile::tempdir().unwrap();
+    let absent = Site::new(folder.path(), "absent");
+    let follower = Site::of_follower(folder.path(), "private", &absent);
+    follower.add_config("[rest]\npublic = false\n");
+    let _follower = follower.start();
+
+    until("the failure", || {
+        let status = run(&follower.folder, &["status", "--json"]).stdout;
+        serde_json::from_slice::<serde_json::Value>(&status).ok()?["failed"].as_str().map(drop)
+    });
+    let ready = request(&follower.api, "GET", "/readyz", &[], b"").unwrap();
+    assert!(ready.status == 503 && !ready.text.contains(&absent.grpc), "{}", ready.text);
 }
 
 #[test]

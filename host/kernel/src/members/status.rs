@@ -6,12 +6,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::checks::result::CheckOutcome;
+use crate::checks::service::text_with_address;
 use crate::members::owner::maintenance::Window;
 use crate::members::warning::Warning;
 use crate::members::{HelloRejection, QueueState};
 use crate::round::Presence;
 use crate::settlement::ban::Ban;
-use crate::{MemberStatus, NodeId, Standing, State};
+use crate::{Ip, MemberStatus, NodeId, Standing, State};
 
 /// A follower's own status.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,8 +74,22 @@ pub struct CheckLine {
     pub reason: u16,
     /// The reason with value and limit; may be empty.
     pub text: String,
+    /// The checked address, if the member has several. It is no part of `text`, which anybody may read.
+    pub tried: Option<Ip>,
     /// Duration of the exchange, µs; 0 = none.
     pub duration_us: u32,
+}
+
+impl FollowerStatus {
+    /// Adds the addresses to the texts, for a reader who may see them.
+    pub fn reveal_addresses(&mut self) {
+        if let Some(warning) = &mut self.warning {
+            warning.reveal_address();
+        }
+        for line in self.checks.iter_mut().flat_map(|checks| &mut checks.lines) {
+            line.text = text_with_address(&line.text, line.tried.take());
+        }
+    }
 }
 
 impl State {

@@ -39,6 +39,8 @@ pub struct Warning {
     pub causes: Vec<WarningCause>,
     /// The part about a certificate. Its text is the end of `text`.
     pub certificate: Option<Box<CertificateWarning>>,
+    /// The `ip:port` of a second machine with the member's key. It is no part of `text`, which anybody may read.
+    pub other_machine: Option<Box<str>>,
 }
 
 /// A warning about a certificate.
@@ -51,7 +53,7 @@ pub struct CertificateWarning {
 
 impl Warning {
     pub fn new(cause: WarningCause, text: String) -> Self {
-        Self { text, causes: Vec::from([cause]), certificate: None }
+        Self { text, causes: Vec::from([cause]), certificate: None, other_machine: None }
     }
 
     pub fn about_certificate(until_ms: u64, text: String) -> Self {
@@ -66,6 +68,14 @@ impl Warning {
         Self::new(WarningCause::DuplicateKey, text)
     }
 
+    /// Adds the address of the second machine to the text, for a reader who may see it.
+    pub fn reveal_address(&mut self) {
+        if let Some(from) = self.other_machine.take() {
+            // The text about a certificate must stay at the end.
+            self.text = format!("another machine connects from {from}; {}", self.text);
+        }
+    }
+
     /// All these warnings in one; `None` if there are none.
     pub fn join(warnings: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let mut warnings: Vec<_> = warnings.into_iter().flatten().collect();
@@ -74,6 +84,7 @@ impl Warning {
             text: format!("{}; {}", first.text, second.text),
             causes: [first.causes, second.causes].concat(),
             certificate: second.certificate,
+            other_machine: first.other_machine.or(second.other_machine),
         })
     }
 

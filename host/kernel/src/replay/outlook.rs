@@ -66,7 +66,7 @@ impl Outlook {
             None if self.fails_check => future,
             None => format!("the node is missing; {future}"),
         };
-        Some(Warning { text, causes: self.causes(), certificate: None })
+        Some(Warning { text, causes: self.causes(), certificate: None, other_machine: None })
     }
 
     /// The thresholds at which the member is suspended or banned.

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse as _, Response};
 use config::Role;
 use net::cluster_time::system_time_ms;
 use prometheus_client::metrics::counter::Counter;
+use rest::access::Addresses;
 use rest::metrics::Series;
 use rest::records::RecordReader;
 use rest::{Answer, App, RoleApi, Routes};
@@ -36,7 +37,7 @@ impl RoleApi for BootstrapPart {
         &["/v1/status", "/v1/directory", "/v1/problems", "/readyz", "/metrics", "/openapi.json"]
     }
 
-    fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
+    fn status(self: Arc<Self>, _: &App, common: Status, _: Addresses) -> Answer<'_, Response> {
         let cluster = self.directory.borrow().as_ref().map(|directory| directory.cluster.clone());
         Box::pin(async move { Ok(Json(Status { cluster, ..common }).into_response()) })
     }

@@ -93,6 +93,7 @@ pub mod tests {
             outcome: *outcome,
             reason: text.len() as u16,
             text: (*text).into(),
+            tried: None,
             duration_us: 0,
         });
         OwnChecks { is_enforced: true, lines: lines.collect() }

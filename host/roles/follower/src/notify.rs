@@ -202,7 +202,7 @@ pub async fn run(
     let mut clock = RoundClock { last: Instant::now(), length: USUAL_ROUND, round: None };
 
     loop {
-        let view = views.borrow_and_update().clone();
+        let view = views.borrow_and_update().clone().with_addresses();
         let now = Instant::now();
         let mut next = reported.condition.clone();
         next.cause = failed_check(&view);

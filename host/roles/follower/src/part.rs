@@ -10,9 +10,11 @@ use api::view::{Check, HealthView, MaintenanceWindow, MemberChecks, ServiceView,
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
+use kernel::members::HelloRejection;
 use net::cluster_time::system_time_ms;
 use records::RecordsPart;
 use records::metrics::add_records_behind;
+use rest::access::Addresses;
 use rest::metrics::Series;
 use rest::records::RecordReader;
 use rest::{Answer, App, RoleApi, Routes};
@@ -52,16 +54,18 @@ impl RoleApi for FollowerPart {
         Ok(&self.records)
     }
 
-    fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
-        Box::pin(async move { Ok(Json(follower_status(&self, common)).into_response()) })
+    fn status(self: Arc<Self>, _: &App, common: Status, addresses: Addresses) -> Answer<'_, Response> {
+        Box::pin(async move { Ok(Json(follower_status(&self, common, addresses)).into_response()) })
     }
 
-    fn checks(self: Arc<Self>, _: &App) -> Answer<'_, Vec<Check>> {
+    fn checks(self: Arc<Self>, app: &App) -> Answer<'_, Vec<Check>> {
         let view = self.view.borrow();
-        let why = match (view.refused.as_ref().map(refusal_problem), view.is_attached()) {
+        // A failure names a super's address. That is public only where the directory is, and these checks always are.
+        let failed = view.failed.clone().filter(|_| app.context.public_reads);
+        let why = match (&view.refused, view.is_attached()) {
             (_, true) => None,
-            (Some(problem), false) => Some(problem.detail),
-            (None, false) => Some(view.failed.clone().unwrap_or_else(|| "not connected to a super yet".into())),
+            (Some(refused), false) => Some(refused.explanation.what.clone()),
+            (None, false) => Some(failed.unwrap_or_else(|| "not connected to a super yet".into())),
         };
 
         // The health comes first, because it can be the reason why the node is not attached.
@@ -91,8 +95,11 @@ impl RoleApi for FollowerPart {
     }
 }
 
-fn follower_status(part: &FollowerPart, common: Status) -> Status {
-    let follower = part.view.borrow();
+fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) -> Status {
+    let follower = match addresses {
+        Addresses::Shown => part.view.borrow().clone().with_addresses(),
+        Addresses::Hidden => part.view.borrow().clone(),
+    };
     let last_status = follower.status.as_ref();
     let current_status = follower.current_status();
     let standing = follower.standing();
@@ -117,7 +124,7 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
         presence: current_status.and_then(|last| last.status.presence.name()).map(Into::into),
         rules: follower.policies.as_ref().map(KnownPolicies::view),
         connected_to: connected_supers(&follower),
-        refused: follower.refused.as_ref().map(|refused| refusal_problem(refused).view(None)),
+        refused: follower.refused.as_ref().map(|refused| refusal_problem(refused, addresses).view(None)),
         retry_ms: follower.refused.as_ref().map(|refused| refused.retry_ms),
         failed: follower.failed.clone(),
         clock_off_ms: follower.clock_off_ms,
@@ -139,8 +146,13 @@ fn follower_status(part: &FollowerPart, common: Status) -> Status {
 }
 
 /// Converts a follower's rejection to a problem, with the same texts as in the follower's log.
-fn refusal_problem(refused: &RejectionInfo) -> Problem {
-    let problem = Problem::from(&refused.refusal).hint(refused.explanation.remedy.clone());
+fn refusal_problem(refused: &RejectionInfo, addresses: Addresses) -> Problem {
+    let problem = if addresses == Addresses::Hidden && matches!(refused.refusal, HelloRejection::SameKey { .. }) {
+        Problem::from(&HelloRejection::SameKey { from: "hidden".into() })
+    } else {
+        Problem::from(&refused.refusal)
+    };
+    let problem = problem.hint(refused.explanation.remedy.clone());
     Problem { detail: refused.explanation.what.clone(), ..problem }
 }
 

@@ -173,6 +173,18 @@ impl FollowerView {
         self.supers.iter().any(|link| link.attached)
     }
 
+    /// The view with addresses in its texts, for the node's owner. Without this call, the texts are fit for anybody.
+    #[must_use]
+    pub fn with_addresses(mut self) -> Self {
+        if let Some(status) = &mut self.status {
+            status.reveal_addresses();
+        }
+        if let Some(refused) = &mut self.refused {
+            refused.explanation = messages::explain_rejection(&refused.refusal);
+        }
+        self
+    }
+
     /// The state for which the supers refuse this node.
     pub(crate) fn refused_as(&self) -> Option<NodeState> {
         NodeState::of_refusal(&self.refused.as_ref()?.refusal)

@@ -82,7 +82,7 @@ impl RoleApi for SuperApi {
         ]
     }
 
-    fn status(self: Arc<Self>, app: &rest::App, common: Status) -> Answer<'_, Response> {
+    fn status(self: Arc<Self>, app: &rest::App, common: Status, _: rest::access::Addresses) -> Answer<'_, Response> {
         Box::pin(async move { status::status(&self.app(app), common).await })
     }
 

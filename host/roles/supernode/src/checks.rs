@@ -28,7 +28,6 @@ use kernel::checks::CheckMode;
 use kernel::checks::filter::Filter;
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckResult;
-use kernel::checks::service::text_with_address;
 use kernel::checks::target::Targets;
 use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
 use kernel::policies::interface::Policy;
@@ -226,7 +225,7 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
         checked.checks.by_seat(at).map(move |(seat, result)| {
             let line = check_line(super_name(state, seat), result, reasons);
             let tried = checked.checks.address_of(seat, at).filter(|_| names_addresses);
-            CheckLine { text: text_with_address(&line.text, tried), ..line }
+            CheckLine { tried, ..line }
         })
     });
 
@@ -235,7 +234,14 @@ pub(crate) fn own_checks(state: &State, latest: Option<&CheckedRound>, node: &No
 
 fn check_line(observer: String, result: CheckResult, reasons: &[String]) -> CheckLine {
     let CheckResult { verdict, duration_us } = result;
-    CheckLine { observer, outcome: verdict.outcome, reason: verdict.reason, text: verdict.text(reasons), duration_us }
+    CheckLine {
+        observer,
+        outcome: verdict.outcome,
+        reason: verdict.reason,
+        text: verdict.text(reasons),
+        tried: None,
+        duration_us,
+    }
 }
 
 fn super_name(state: &State, seat: Seat) -> String {

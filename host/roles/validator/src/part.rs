@@ -8,6 +8,7 @@ use api::view::{Check, Status, ValidatorStatus, nonzero_round};
 use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use records::RecordsPart;
+use rest::access::Addresses;
 use rest::metrics::Series;
 use rest::records::RecordReader;
 use rest::{Answer, App, RoleApi, Routes};
@@ -48,7 +49,7 @@ impl RoleApi for ValidatorPart {
         Ok(&self.records)
     }
 
-    fn status(self: Arc<Self>, _: &App, common: Status) -> Answer<'_, Response> {
+    fn status(self: Arc<Self>, _: &App, common: Status, _: Addresses) -> Answer<'_, Response> {
         let view = self.view.borrow();
         let progress = self.progress.borrow().clone();
         let validator = ValidatorStatus {

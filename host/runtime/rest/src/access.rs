@@ -13,6 +13,8 @@ pub(crate) mod guard;
 pub(crate) mod token_headers;
 pub(crate) mod whoami;
 
+use std::convert::Infallible;
+
 use api::key_token::{self, KeyToken, Scope};
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath};
@@ -222,6 +224,23 @@ impl<S: AsRef<App> + Sync> FromRequestParts<S> for OnlyAbout {
         }
 
         Ok(Self(Caller::of(app, parts).await?.only_about(app)))
+    }
+}
+
+/// [`App::shows_addresses`] as an extractor. A token that this node does not know counts as none, for the same reason as
+/// with [`OnlyAbout`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Addresses {
+    Shown,
+    Hidden,
+}
+
+impl<S: AsRef<App> + Sync> FromRequestParts<S> for Addresses {
+    type Rejection = Infallible;
+    async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Infallible> {
+        let app: &App = app.as_ref();
+        let role = OperatorAuth::of(app, parts).await.ok().flatten().map(|operator| operator.role());
+        Ok(if app.shows_addresses(Caller { role, key_token: None }) { Self::Shown } else { Self::Hidden })
     }
 }
 

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::access::Addresses;
 use crate::bus::Events;
 use api::directory::Directory;
 use api::problem::{Code, Problem};
@@ -59,7 +60,7 @@ pub trait RoleApi: Any + Send + Sync {
     fn links(&self) -> &'static [&'static str];
 
     /// Completes `common`, which has the fields that every node knows.
-    fn status(self: Arc<Self>, app: &App, common: Status) -> Answer<'_, Response>;
+    fn status(self: Arc<Self>, app: &App, common: Status, addresses: Addresses) -> Answer<'_, Response>;
 
     /// The checks of `/readyz`.
     fn checks(self: Arc<Self>, app: &App) -> Answer<'_, Vec<Check>>;

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::input::{QueryParams, ReadLevel};
+use crate::access::Addresses;
 use crate::{App, Context};
 
 /// Parameters of the status.
@@ -25,8 +26,12 @@ pub struct StatusQuery {
 
 /// Returns the status of this node.
 #[utoipa::path(get, path = "/v1/status", tag = "read", params(StatusQuery), responses((status = 200, body = Status)))]
-pub async fn status(State(app): State<App>, QueryParams(_): QueryParams<StatusQuery>) -> Result<Response, Problem> {
-    Arc::clone(&app.context.part).status(&app, common_status(&app.context)).await
+pub async fn status(
+    State(app): State<App>,
+    addresses: Addresses,
+    QueryParams(_): QueryParams<StatusQuery>,
+) -> Result<Response, Problem> {
+    Arc::clone(&app.context.part).status(&app, common_status(&app.context), addresses).await
 }
 
 fn common_status(context: &Context) -> Status {

@@ -1,5 +1,7 @@
 //! A follower's service, and the results of its checks.
 
+use std::net::IpAddr;
+
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::CheckOutcome;
 use kernel::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES, Service};
@@ -38,7 +40,10 @@ pub fn read_line(line: pb::CheckLine) -> Result<CheckLine, Malformed> {
         pb::CheckOutcome::Passed => CheckOutcome::Passed,
         pb::CheckOutcome::Failed => CheckOutcome::Failed,
     };
+    let tried = line.tried.map(|text| text.parse::<IpAddr>()).transpose();
+
     Ok(CheckLine {
+        tried: tried.map_err(|_| Malformed("a checked address that is no IP address"))?.map(Into::into),
         observer: Plain.check(line.observer, NAME_BYTES, "a super's name that is too long or not printable")?,
         outcome,
         reason: line.reason.try_into().map_err(|_| Malformed("a code of a reason that is too large"))?,
@@ -58,6 +63,7 @@ pub fn write_line(line: CheckLine) -> pb::CheckLine {
         outcome: outcome.into(),
         reason: line.reason.into(),
         text: Plain.sanitize(&line.text, TEXT_BYTES),
+        tried: line.tried.map(|ip| IpAddr::from(ip).to_string()),
         duration_us: line.duration_us,
     }
 }

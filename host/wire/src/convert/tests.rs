@@ -145,7 +145,8 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
     let outcome = prop_oneof![Just(CheckOutcome::Passed), Just(CheckOutcome::Failed), Just(CheckOutcome::Unknown)];
     let line =
         ("[ -~]{0,64}", outcome, "[ -~]{0,256}", any::<u32>()).prop_map(|(observer, outcome, text, duration_us)| {
-            CheckLine { observer, outcome, reason: duration_us as u16, text, duration_us }
+            let tried = (duration_us % 2 == 0).then(|| std::net::IpAddr::from(duration_us.to_be_bytes()).into());
+            CheckLine { observer, outcome, reason: duration_us as u16, text, tried, duration_us }
         });
     let checks = (any::<bool>(), proptest::collection::vec(line, 0..=SUPERS))
         .prop_map(|(is_enforced, lines)| OwnChecks { is_enforced, lines });
@@ -539,7 +540,7 @@ fn the_encoding_is_stable() {
             ToFollower::Status(FollowerStatus {
                 status,
                 until_ms: Some(10),
-                warning: Some(Warning { text: "w".into(), causes: Vec::new(), certificate: None }),
+                warning: Some(Warning { text: "w".into(), causes: Vec::new(), certificate: None, other_machine: None }),
                 checks: None,
                 maintenance: None,
                 state: None,
@@ -553,6 +554,24 @@ fn the_encoding_is_stable() {
             "{message:?}"
         );
     }
+}
+
+#[test]
+fn addresses_travel_beside_the_texts_of_a_status() {
+    let good = pb::Own { standing: pb::Standing::Good.into(), ..Default::default() };
+    let line = pb::CheckLine { text: "answered 404".into(), tried: Some("10.0.0.8".into()), ..Default::default() };
+    let sent = pb::Own {
+        warning: Some("same key".into()),
+        other_machine: Some("10.0.0.7:1".into()),
+        checks: Some(pb::OwnChecks { is_enforced: true, lines: vec![line] }),
+        ..good
+    };
+
+    let mut status = read_status(sent.clone(), key()).unwrap();
+    assert_eq!(write_status(status.clone()), sent);
+    status.reveal_addresses();
+    assert_eq!(status.warning.unwrap().text, "another machine connects from 10.0.0.7:1; same key");
+    assert_eq!(status.checks.unwrap().lines[0].text, "answered 404, at 10.0.0.8");
 }
 
 #[test]

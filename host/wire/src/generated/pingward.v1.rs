@@ -494,6 +494,9 @@ pub struct Own {
     /// The end of that certificate, ms since 1970.
     #[prost(uint64, tag = "15")]
     pub certificate_until_ms: u64,
+    /// The `ip:port` of a second machine that connects with the node's key. Show it only to the node's owner.
+    #[prost(string, optional, tag = "16")]
+    pub other_machine: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The node's state for people.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -541,6 +544,9 @@ pub struct CheckLine {
     /// The code of the reason, below 65,536; 0 = none.
     #[prost(uint32, tag = "5")]
     pub reason: u32,
+    /// The checked IP address, if the node has several. Show it only to the node's owner.
+    #[prost(string, optional, tag = "6")]
+    pub tried: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

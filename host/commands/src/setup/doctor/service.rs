@@ -202,7 +202,14 @@ mod tests {
     use super::*;
 
     fn answer(mode: CheckMode, outcome: CheckOutcome, reason: u16, text: &str) -> CheckServiceAnswer {
-        let line = CheckLine { observer: "super-1".into(), outcome, reason: 0, text: text.into(), duration_us: 0 };
+        let line = CheckLine {
+            observer: "super-1".into(),
+            outcome,
+            reason: 0,
+            text: text.into(),
+            tried: None,
+            duration_us: 0,
+        };
         let endpoint = "http://192.0.2.1:80".into();
         CheckServiceAnswer { mode: mode.name().into(), endpoint, result: Some(write_line(line)), reason: reason.into() }
     }

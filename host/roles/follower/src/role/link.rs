@@ -338,7 +338,7 @@ fn follow_restored(
 }
 
 fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Duration) -> Result<(), FollowerError> {
-    let explanation = messages::explain_rejection(refusal);
+    let mut explanation = messages::explain_rejection(refusal);
     let code = refusal.code();
     shared.settings.metrics.count_refusal(code);
 
@@ -369,6 +369,11 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
         );
     } else {
         tracing::debug!(code, why = explanation.what, retry_in_s = whole_seconds(wait), "refused again");
+    }
+
+    // Anybody may read the texts of the view.
+    if matches!(refusal, HelloRejection::SameKey { .. }) {
+        explanation.what = "two machines use the same key, and the other one connected first".into();
     }
 
     let retry_ms = shared.time_ms().saturating_add(millis(wait));

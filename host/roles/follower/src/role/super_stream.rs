@@ -412,7 +412,9 @@ impl SuperStream<'_> {
         let at = status.round.0;
         let earned = status.earned.0;
         let wallet = status.wallet.0;
-        self.shared.check_log.lock().report(status.round, report.checks.as_ref());
+        let mut logged = report.clone();
+        logged.reveal_addresses();
+        self.shared.check_log.lock().report(status.round, logged.checks.as_ref());
         if status.standing != last_standing {
             let text = messages::describe_standing(&report);
             if status.standing.is_excluded() || status.standing == Standing::Warned {
@@ -422,7 +424,7 @@ impl SuperStream<'_> {
             }
         }
 
-        if let Some(warning) = report.warning.as_ref().filter(|warning| Some(*warning) != last_warning.as_ref()) {
+        if let Some(warning) = logged.warning.filter(|_| report.warning != last_warning) {
             tracing::warn!(round = at, "{}", warning.text);
         }
         if status.round != round && at.is_multiple_of(POINTS_EVERY_ROUNDS) {

@@ -135,7 +135,8 @@ impl Supernode {
                 StreamAction::SendStatus(mut status) => {
                     self.send_changed_welcome(node, welcome.as_ref());
                     if let Some(from) = self.followers.same_key(node, now_us).or_else(|| shared.same_key(node)) {
-                        status.warning = Warning::join([Some(Warning::about_same_key(Some(&from))), status.warning]);
+                        let same_key = Warning { other_machine: Some(from.into()), ..Warning::about_same_key(None) };
+                        status.warning = Warning::join([Some(same_key), status.warning]);
                     }
                     let _sent = self.followers.send_status(node, *status);
                 }
