@@ -14,7 +14,7 @@
 //! Mirrors follow the deletion of a [file](super::files) one by one, so for that cause the early ones count too, although
 //! their failures have become their own.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -126,9 +126,11 @@ pub(crate) struct Evidence<'a> {
     reasons: &'a [String],
     /// Whether any service in the queue has ever passed. Only then can the others be told from working ones.
     knows_passes: bool,
-    /// This and the next three fields are filled only if a check has failed.
+    /// This and the next four fields are filled only if a check has failed.
     views: BTreeMap<Seat, View>,
     file_counts: BTreeMap<Seat, FileCounts<'a>>,
+    /// The supers at which any service has passed.
+    seats_with_pass: BTreeSet<Seat>,
     /// Number of services in the queue that were working.
     working: usize,
     /// Number of those that failed without a reply at any super.
@@ -147,6 +149,7 @@ impl<'a> Evidence<'a> {
             knows_passes,
             views: BTreeMap::new(),
             file_counts: BTreeMap::new(),
+            seats_with_pass: BTreeSet::new(),
             working: 0,
             unanswered: 0,
         };
@@ -175,6 +178,10 @@ impl<'a> Evidence<'a> {
             let results = proven.iter().filter_map(|(at, member)| self.unplanned(member, columns.get(*at)));
             let counts = FileCounts::of(results.map(|result| result.verdict), self.reasons);
             self.file_counts.insert(*seat, counts);
+
+            if columns.outcomes.contains(&CheckOutcome::Passed.code()) {
+                self.seats_with_pass.insert(*seat);
+            }
         }
     }
 
@@ -277,6 +284,14 @@ impl<'a> Evidence<'a> {
     /// Whether the checks of one super show a common cause of a failure; `None` if it checked no other working service.
     pub(super) fn is_common_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Option<bool> {
         self.compare_at(seat, at, member, failed).comparison().map(|comparison| comparison != Comparison::Lone)
+    }
+
+    /// Whether a super got other content in a file with which another service has passed. A super asks all services for
+    /// the same file, so neither the super nor the hash in the check's config is at fault.
+    pub(super) fn is_wrong_content(&self, seat: Seat, failed: CheckResult) -> bool {
+        self.state.has(Feature::SafeDefaults)
+            && files::is_replaced(failed.verdict, self.reasons)
+            && self.seats_with_pass.contains(&seat)
     }
 
     fn compare_at(&self, seat: Seat, at: usize, member: &Member, failed: CheckResult) -> Resemblance {

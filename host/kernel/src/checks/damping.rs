@@ -59,6 +59,9 @@ pub struct Damping {
     /// What that failure has added up to, in rounds of forgetting; `None` once it is a whole one.
     #[n(4)]
     pub(crate) partial_rounds: Option<u64>,
+    /// Whether a file had wrong content in any of the remembered failures. False below feature level 15.
+    #[cbor(n(5), default, skip_if = "core::ops::Not::not")]
+    pub(crate) had_wrong_content: bool,
 }
 
 impl Damping {
@@ -71,10 +74,11 @@ impl Damping {
             Finding::Shared(_) | Finding::CatchingUp { .. } if self.was_silent && finding.has_reply() => {
                 self.after_recovery(round)
             }
-            Finding::Shared(_) | Finding::CatchingUp { .. } => {
-                Self { remembered_rounds: self.remembered_rounds, recovered: self.recovered, ..Self::default() }
-            }
-            Finding::Failed { has_reply, failed } => self.after_failure(failed, has_reply, round),
+            Finding::Shared(_) | Finding::CatchingUp { .. } => self.without_open_failure(),
+            Finding::Failed { has_reply, has_wrong_content, failed } => Self {
+                had_wrong_content: self.had_wrong_content || has_wrong_content,
+                ..self.after_failure(failed, has_reply, round)
+            },
             Finding::Gone | Finding::NoResult => self,
         };
 
@@ -89,6 +93,10 @@ impl Damping {
         Self { failing_since: self.failing_since.or(Some(round)), was_silent: !has_reply, partial_rounds, ..self }
     }
 
+    const fn without_open_failure(self) -> Self {
+        Self { failing_since: None, was_silent: false, partial_rounds: None, ..self }
+    }
+
     /// Number of rounds that the pool will need to forget the failure that has not ended.
     fn open_rounds(self) -> u64 {
         if self.failing_since.is_some() { self.partial_rounds.unwrap_or(FORGET_ROUNDS) } else { 0 }
@@ -101,7 +109,7 @@ impl Damping {
         // The pool forgets nothing during a failure. A port that is nearly always closed would otherwise return at each pass.
         let earlier_rounds = self.remaining_rounds(failing_since);
         let remembered_rounds = earlier_rounds.saturating_add(self.open_rounds()).min(MAX_REMEMBERED_ROUNDS);
-        Self { remembered_rounds, recovered: round, ..Self::default() }
+        Self { remembered_rounds, recovered: round, ..self.without_open_failure() }
     }
 
     /// Number of rounds that the pool still needs to forget the failures, at the start of a round.
@@ -147,6 +155,10 @@ impl RecentFailures {
     pub(super) fn is_failing(self) -> bool {
         self.damping.is_some_and(|damping| damping.failing_since.is_some())
             || self.backoff.is_some_and(Backoff::is_failing)
+    }
+
+    pub(super) fn had_wrong_content(self) -> bool {
+        self.damping.is_some_and(|damping| damping.had_wrong_content)
     }
 
     /// The first round in which the member may be in the pool again; `None` if it has no recent failure.

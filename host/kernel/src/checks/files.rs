@@ -1,7 +1,8 @@
 //! Recognises the verdicts of a check that samples files. See `reference/checks.md#files`.
 //!
 //! When most mirrors answer with an error, the few others should get the traffic. When most mirrors have deleted a file,
-//! the few others are merely late. The contract gives reasons no kinds, so only their texts tell these cases apart.
+//! the few others are merely late. Other content in a file may be harmful, however many mirrors serve it. The contract
+//! gives reasons no kinds, so only their texts tell these cases apart.
 //!
 //! Invariant: the pool depends on these texts, so a change of them needs a new feature level.
 
@@ -77,6 +78,11 @@ pub fn changed_file(verdict: Verdict, reasons: &[String]) -> Option<&str> {
         return named_file(verdict, reasons);
     }
     replaced_file(reason_text(verdict, reasons)?)
+}
+
+/// Whether the verdict says that a file has other content.
+pub(super) fn is_replaced(verdict: Verdict, reasons: &[String]) -> bool {
+    verdict.outcome == CheckOutcome::Failed && reason_text(verdict, reasons).and_then(replaced_file).is_some()
 }
 
 /// The paths of the files among which a check with these reasons chooses.

@@ -18,8 +18,8 @@ pub(crate) enum Finding {
     Shared(Symptom),
     /// It failed together with most others, and these have recovered, or it did so at another address than its last.
     CatchingUp { has_reply: bool },
-    /// It failed alone, or is to blame for its silence.
-    Failed { has_reply: bool, failed: FailedShare },
+    /// It failed alone, is to blame for its silence, or has [wrong content](Evidence::is_wrong_content).
+    Failed { has_reply: bool, has_wrong_content: bool, failed: FailedShare },
     /// It has left the queue, or has no service.
     Gone,
     /// Includes a failure that the supers' links may have caused.
@@ -37,6 +37,11 @@ impl Finding {
             && !checks.is_doubted(at)
             && let Some(failure) = evidence.failure(at, member)
         {
+            // A common cause still excuses the strike, but clients must not get that content.
+            if checks.failures(at).any(|(seat, result)| evidence.is_wrong_content(seat, result)) {
+                return Self::Failed { has_reply: true, has_wrong_content: true, failed: FailedShare::WHOLE };
+            }
+
             // A member that has moved must not keep a place at its old address. Only the supers at which it passed can
             // tell, because another super may use another address family.
             let last_ip = data.last_place().and_then(|place| place.ip);
@@ -54,11 +59,11 @@ impl Finding {
             if failure.is_explained(report.round, has_reply) && !failure.is_own {
                 return Self::CatchingUp { has_reply };
             }
-            return Self::Failed { has_reply, failed: FailedShare::WHOLE };
+            return Self::failed(has_reply);
         }
 
         if report.presence(at) == Presence::Down && !report.guard_result.is_suspect() {
-            return Self::Failed { has_reply: false, failed: FailedShare::WHOLE };
+            return Self::failed(false);
         }
         if outcome != CheckOutcome::Passed {
             return Self::NoResult;
@@ -74,11 +79,15 @@ impl Finding {
             let has_failed =
                 data.place.is_some_and(|place| failures.any(|(seat, _)| was_tried_at(checks, seat, at, place.ip)));
             if has_failed {
-                return Self::Failed { has_reply: true, failed: FailedShare::WHOLE };
+                return Self::failed(true);
             }
             return Self::NoResult;
         };
         Self::of_pass(checks, evidence, at, member, data, ip)
+    }
+
+    const fn failed(has_reply: bool) -> Self {
+        Self::Failed { has_reply, has_wrong_content: false, failed: FailedShare::WHOLE }
     }
 
     /// The finding for a member that has passed at some super, at the address `ip`. It may have failed at others.
@@ -91,7 +100,9 @@ impl Finding {
         ip: Option<Ip>,
     ) -> Self {
         let is_own_failure = |seat: Seat, result: CheckResult| {
-            was_tried_at(checks, seat, at, ip) && evidence.is_common_at(seat, at, member, result) == Some(false)
+            was_tried_at(checks, seat, at, ip)
+                && (evidence.is_wrong_content(seat, result)
+                    || evidence.is_common_at(seat, at, member, result) == Some(false))
         };
 
         // Each super asks for another sample, so a pass at one does not contradict a wrong reply at another.
@@ -114,7 +125,11 @@ impl Finding {
             FailedShare::of(wrong, 0)
         };
 
-        if wrong > 0 { Self::Failed { has_reply: true, failed } } else { Self::Passed { ip, failed } }
+        if wrong == 0 {
+            return Self::Passed { ip, failed };
+        }
+        let has_wrong_content = checks.failures(at).any(|(seat, result)| evidence.is_wrong_content(seat, result));
+        Self::Failed { has_reply: true, has_wrong_content, failed }
     }
 
     /// What the pool remembers of the finding in a window of maintenance.

@@ -7,7 +7,7 @@
 //! Traffic goes to what serves best. [Blame](crate::round::blame) decides only whether a silent member has failed.
 //! 1. A member that passes is in the pool at the address where it passed, unless it has to [wait](super::damping).
 //! 2. A member that fails leaves at once, unless the failure has a [common cause](super::common_cause) and no other
-//!    member serves better.
+//!    member serves better. Any member that passes serves better than one with other content in the same file.
 //! 3. A member without a result stays for [`PASS_ROUNDS`], and for as long as no other member works.
 //!
 //! Between rounds, a [spot check](super::spot) comes before these rules.
@@ -133,6 +133,8 @@ struct Field {
     /// The members that passed and may serve: those that need not wait, and the others.
     steady: usize,
     waiting: usize,
+    /// Whether one of those has no wrong content among its recent failures.
+    has_sound_member: bool,
     has_pass: bool,
     /// Whether a member passed, or is only behind together with the others.
     has_content: bool,
@@ -143,12 +145,18 @@ struct Field {
 }
 
 impl Field {
+    /// Whether a member that passes is spared its wait, because a few steady members must not get the traffic of many.
+    /// A pass with one file does not show that the wrong content of another is gone.
+    fn spares_wait(&self, failures: RecentFailures) -> bool {
+        self.steady < self.waiting && !(failures.had_wrong_content() && self.has_sound_member)
+    }
+
     /// Whether no member serves better than one that shares this failure.
     const fn is_best(&self, symptom: Symptom) -> bool {
         match symptom {
             // The others are at most a little fresher, and could not carry all the traffic.
             Symptom::Behind(_) => true,
-            // The others only have not followed the origin yet.
+            // The others only have not followed the origin yet. Wrong content beside a pass is no shared finding.
             Symptom::ChangedFile => true,
             Symptom::WrongReply(_) => !self.has_content,
             Symptom::NoReply => !self.has_reply,
@@ -247,6 +255,20 @@ impl State {
         failures.return_round(&self.meta.settings).filter(|round| *round > self.meta.settled)
     }
 
+    /// Whether a member fails, or waits after repeated failures. A silence that the supers may have caused does not count.
+    pub fn has_failing_service(&self, member: &Member) -> bool {
+        let Some(data) = member.profile.service.as_deref() else { return false };
+        if let Some(outcome @ (CheckOutcome::Passed | CheckOutcome::Failed)) =
+            self.spot_check(member).map(SpotCheck::outcome)
+        {
+            return outcome == CheckOutcome::Failed;
+        }
+
+        // The pool remembers no failure that most others share.
+        let shares_wrong_reply = data.failure.is_some_and(|failure| failure.has_replied);
+        shares_wrong_reply || RecentFailures::of(data).is_failing() || self.pool_return_round(member).is_some()
+    }
+
     /// The round before the recovery of a member that [waits](Self::pool_return_round) outside the pool.
     pub fn last_failed_round(&self, member: &Member) -> Option<RoundId> {
         let damping = self.pool_return_round(member).and(member.profile.service.as_deref()?.damping)?;
@@ -286,8 +308,7 @@ impl State {
             };
 
             let place = match finding {
-                // A few steady members must not get the traffic of many.
-                Finding::Passed { .. } if is_steady || field.steady < field.waiting => last_place,
+                Finding::Passed { .. } if is_steady || field.spares_wait(failures) => last_place,
                 // It may have left in the first round of the failure, when most others still passed.
                 Finding::Shared(symptom) if field.is_best(*symptom) && (is_steady || data.place.is_some()) => {
                     last_place.map(|place| PoolPlace { is_old: true, ..PoolPlace::current(place.ip) })
@@ -352,6 +373,7 @@ impl State {
                 continue;
             }
             let failures = RecentFailures::of(data).after(*finding, round, &self.meta);
+            field.has_sound_member |= !failures.had_wrong_content();
             if failures.may_return(&self.meta.settings, round) {
                 field.steady += 1;
             } else {

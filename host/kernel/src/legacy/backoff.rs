@@ -97,6 +97,7 @@ impl Backoff {
             failing_since: self.is_failing.then_some(settled),
             was_silent: self.was_silent,
             partial_rounds: None,
+            had_wrong_content: false,
         }
     }
 }

@@ -44,8 +44,11 @@ fn percent_at_random(supers: usize, checks: u64) -> f64 {
         let round = RoundId(u64::from(number));
         let wrong = (0..supers).filter(|_| random.below(checks) == 0).count();
         let failed = FailedShare::of(wrong, supers - wrong);
-        let finding =
-            if wrong > 0 { Finding::Failed { has_reply: true, failed } } else { Finding::Passed { ip: None, failed } };
+        let finding = if wrong > 0 {
+            Finding::Failed { has_reply: true, has_wrong_content: false, failed }
+        } else {
+            Finding::Passed { ip: None, failed }
+        };
         failures = failures.after(finding, round, &meta);
         pooled_rounds += u32::from(wrong == 0 && failures.may_return(&meta.settings, round));
     }

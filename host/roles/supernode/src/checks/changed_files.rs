@@ -192,6 +192,7 @@ fn alert(files: &str) -> Alert {
         format!("most mirrors lack or have replaced {files}"),
         "the origin has probably changed. Remove each such path from `files` in the check's config, or correct its \
          hash, and activate that config with `pingward policy stage check`. Until then, only the mirrors that \
-         lost the file before most others leave the pool and get strikes",
+         lost the file before most others get strikes. They leave the pool, and so do mirrors with other content while \
+         any mirror passes",
     )
 }
