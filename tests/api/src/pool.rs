@@ -179,9 +179,25 @@ async fn the_mirror_list_has_no_name_that_a_follower_only_declares() {
 }
 
 #[tokio::test]
-async fn a_failing_node_is_a_candidate_and_a_removed_one_is_not() {
-    let mut rig = mixed_pool().await;
-    rig.settle_checks(&[(1, NOT_FOUND)]).await;
+async fn a_failing_node_is_a_candidate_only_while_no_node_passes() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.decide(Operation::SetClass { node: key(1).id(), class: 7 }).await;
+    for _ in 0..4 {
+        rig.settle_checks(&[(1, NOT_FOUND)]).await;
+        let pool = rig.read("/v1/pool?class=7").await;
+        assert_eq!(json!([pool["entries"], pool["candidates"]]), json!([[], []]));
+    }
+
+    rig.settle_checks(&[1, 2, 3, 4, 5, 6].map(|n| (n, NOT_FOUND))).await;
+    assert_eq!(rig.read("/v1/pool?class=7").await["candidates"][0]["node"], key(1).id().to_string());
+}
+
+#[tokio::test]
+async fn a_node_that_awaits_its_check_is_a_candidate_and_a_removed_one_is_not() {
+    let rig = mixed_pool().await;
+    let node = key(1).id();
+    let join = rig.group.read(|state| state.members[&node].join(node, 0));
+    rig.propose(Command::Join(Join { service: Service::new(81, "", "").ok(), ..join })).await;
     rig.decide(Operation::Ban { node: key(2).id(), rounds: 9 }).await;
     rig.decide(Operation::Expel(key(3).id())).await;
     rig.send::<RetirementPayload>(&[4], json!({ "sequence": 1 })).await.ok();

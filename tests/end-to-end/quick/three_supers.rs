@@ -281,8 +281,8 @@ fn fail_until_banned(site: &Site, follower: &Site) {
     let failed = failed_rounds(site, "mine");
     assert!(failed[..2].iter().all(|round| round["presence"].is_null()), "{failed:?}");
 
-    // A broken check can cause such a ban. `pool watch` would drop a node that is no candidate even from its last list.
+    // `pool watch` drops a node that is no candidate even from its last list.
     let pool = get(&site.api, "/v1/pool");
     let key = node(site, "mine")["node"].take();
-    assert!(pool["candidates"].as_array().unwrap().iter().any(|candidate| candidate["node"] == key), "{pool}");
+    assert!(pool["candidates"].as_array().unwrap().iter().all(|candidate| candidate["node"] != key), "{pool}");
 }

@@ -115,9 +115,9 @@ pub struct PoolView {
     /// Identifies the cluster and the selected class, labels and list. An absence means a removal only between two
     /// answers with the same scope. Null from supers of earlier releases.
     pub scope: Option<String>,
-    /// The other members of the selected class, labels and list that have a service, unless an operator has removed
-    /// them or they have retired. A client that keeps an earlier list must drop each member that is neither here nor in
-    /// `entries`. Null from supers of earlier releases.
+    /// The other members of the selected class, labels and list that have a service, unless they were removed or
+    /// banned, have retired, or fail while any member of the cluster passes. A client that keeps an earlier list must
+    /// drop each member that is neither here nor in `entries`. Null from supers of earlier releases.
     pub candidates: Option<Vec<PoolCandidate>>,
     /// The endpoints, ordered by the members' public keys.
     pub entries: Vec<PoolEntryView>,
@@ -167,7 +167,7 @@ pub struct PoolEntryView {
     pub origin: EndpointOrigin,
 }
 
-/// A member that is not among the entries of the pool, but can return without an operator.
+/// A member that is not among the entries of the pool, but may stay in an earlier list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PoolCandidate {
     /// The member's public key.

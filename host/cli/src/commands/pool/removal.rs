@@ -1,4 +1,5 @@
-//! Takes the nodes that an operator has removed out of a file that otherwise keeps its old list.
+//! Takes removed nodes out of a file that otherwise keeps its old list. A node is removed if the supers name it neither
+//! as an entry nor as a candidate: for example, it is banned, or fails while others pass.
 //!
 //! The file ends with comments that identify the node of each line. So list and record change in one step, and a new
 //! run of this command needs no other memory.

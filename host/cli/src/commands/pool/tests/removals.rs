@@ -1,4 +1,4 @@
-//! Removed nodes leave a file that keeps its failing ones.
+//! Removed nodes leave a file that keeps the candidates of the pool.
 
 use api::view::{EndpointOrigin, PoolCandidate};
 
@@ -8,10 +8,10 @@ const FORMATS: [FileFormat; 4] = [FileFormat::Nginx, FileFormat::Haproxy, FileFo
 const APPROVED: EndpointOrigin = EndpointOrigin { approved: true, round: 3 };
 
 /// All other nodes are removed.
-fn pool(passing: &[u8], failing: &[u8]) -> PoolView {
+fn pool(passing: &[u8], candidates: &[u8]) -> PoolView {
     let entries = passing.iter().map(|n| PoolEntryView { origin: APPROVED, ..entry(*n, &format!("192.0.2.{n}")) });
     let candidates =
-        failing.iter().map(|n| PoolCandidate { node: key(*n), origin: APPROVED, pending: false }).collect();
+        candidates.iter().map(|n| PoolCandidate { node: key(*n), origin: APPROVED, pending: false }).collect();
     PoolView {
         scope: Some("ours".into()),
         candidates: Some(candidates),
@@ -52,7 +52,7 @@ impl Cron {
 }
 
 #[test]
-fn below_the_minimum_removed_nodes_leave_and_failing_ones_stay() {
+fn below_the_minimum_removed_nodes_leave_and_candidates_stay() {
     for format in FORMATS {
         let cron = Cron::new(format, pool(&[1, 2, 3, 4, 5, 6], &[]));
         let too_few = Some(Obstacle::TooFew);

@@ -32,14 +32,14 @@ impl Filter {
     }
 }
 
-/// All members with a service that nobody has removed.
+/// The members that clients may publish.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Members {
     /// The genesis of the cluster's earliest known incarnation, which outlasts a restore.
     cluster: String,
     /// In order of key.
     in_pool: Vec<Row>,
-    /// The members that are outside of the pool, and can return to it.
+    /// The members that are outside of the pool, and may stay in a client's earlier list.
     others: Vec<Candidate>,
 }
 
@@ -50,8 +50,11 @@ impl Members {
         let cluster = state.ancestors().first().unwrap_or(&state.meta.cluster.genesis).to_string();
 
         let mut members = Self { cluster, in_pool, others: Vec::new() };
+        // A pass shows that the check and the supers work, so a failure is the member's own.
+        let has_pass = members.in_pool.iter().any(|row| !row.is_old);
         for (node, member) in state.members.iter() {
-            if !members.is_in_pool(node) {
+            let is_unfit = member.is_banned(state.meta.settled) || has_pass && state.has_failing_service(member);
+            if !is_unfit && !members.is_in_pool(node) {
                 members.others.extend(Candidate::new(node, member, state));
             }
         }
@@ -95,7 +98,7 @@ impl Members {
     }
 }
 
-/// Whether a person has taken the member out. A policy's penalty does not count, because a broken check can cause it.
+/// Whether a person has taken the member out.
 fn is_removed(node: &NodeId, member: &Member, state: &State) -> bool {
     let is_excluded_by_operator = member.hot.standing.is_excluded() && member.profile.decided_by.is_none();
     is_excluded_by_operator || member.is_drained() || !state.may_return(node, member)
