@@ -209,8 +209,9 @@ pub struct ListChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SkippedRows {
     /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
-    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `expelled`, `retired` or `key_in_url`. A table of
-    /// labels has `unknown_node`, `ambiguous_name`, `repeated_node`, `bad_label` and `no_number`.
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `banned_server`, `moves_banned`, `expelled`,
+    /// `retired` or `key_in_url`. A table of labels has `unknown_node`, `ambiguous_name`, `repeated_node`,
+    /// `bad_label` and `no_number`.
     pub reason: Cow<'static, str>,
     /// The reason in words.
     pub text: String,

@@ -210,6 +210,7 @@ fn a_row_that_the_cluster_refuses_fails_unless_somebody_has_taken_its_node_off_t
         unusable_rows(&skipped).is_some()
     };
     assert_eq!([Skip::EndpointTaken, Skip::ClaimedElsewhere, Skip::MovesClaimed, Skip::IdInUse].map(fails), [true; 4]);
+    assert_eq!([Skip::BannedServer, Skip::MovesBanned].map(fails), [true; 2]);
     assert_eq!([Skip::Expelled, Skip::Retired, Skip::TakenOver].map(fails), [false; 3]);
 }
 

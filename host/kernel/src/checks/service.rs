@@ -361,9 +361,13 @@ impl Endpoint {
 
     /// Its host, port and path, without a usual port. One server has the same place over HTTP and HTTPS, however it is written.
     pub fn place(&self) -> String {
+        self.server() + self.service.normal_path().as_ref()
+    }
+
+    /// Its [place](Self::place) without the path.
+    pub(crate) fn server(&self) -> String {
         let has_usual_port = SCHEMES.iter().any(|scheme| scheme.usual_port == Some(self.service.port));
-        let address = if has_usual_port { self.host.to_string() } else { self.address() };
-        address + self.service.normal_path().as_ref()
+        if has_usual_port { self.host.to_string() } else { self.address() }
     }
 
     /// What no two approved endpoints have in common.

@@ -22,6 +22,7 @@ use crate::operator::operate::Decision;
 use crate::{ChangeSubject, ClusterEvent, Effects, Ip, NodeId, Rejection, Reply, State};
 
 pub mod apply;
+mod banned_servers;
 pub mod locator;
 pub mod rows;
 pub mod sync;

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::banned_servers::BannedServers;
 use super::rows::ListRow;
 use super::sync::{ListChange, Neighbours, RowEffect, SyncPlan};
 use super::{ListEntry, key_of, placeholder_ip};
@@ -97,8 +98,8 @@ impl State {
         }
 
         let changes = self.possible_changes(change, SYNC_ROWS)?;
-        // A claim, an expulsion or another list has blocked a row since the plan.
-        if changes.len() < change.size() {
+        // A claim, a ban, an expulsion or another list has blocked a row since the plan.
+        if changes.len() < change.size() || self.has(Feature::SafeDefaults) && self.conflicts_with_ban(&changes) {
             return Err(Rejection::Changed { tag });
         }
 
@@ -106,6 +107,11 @@ impl State {
         // Listed members have no connection, and one event for each dropped one would crowd out other events.
         effects.events.retain(|event| !matches!(event, ClusterEvent::Disconnect(_)));
         Ok(Reply::Synced(sync.summary))
+    }
+
+    fn conflicts_with_ban(&self, changes: &[RowChange<'_>]) -> bool {
+        let banned = BannedServers::of(self);
+        changes.iter().any(|(_, node, row)| row.is_some_and(|row| banned.check(node, row).is_err()))
     }
 
     /// Applies a step of a restore, or a part of a sync below feature level 8. A row that no longer fits is left out.

@@ -83,6 +83,8 @@ pub enum Skip {
     MovesClaimed,
     TakenOver,
     IdInUse,
+    BannedServer,
+    MovesBanned,
     Expelled,
     Retired,
     KeyInUrl,
@@ -104,6 +106,8 @@ impl Skip {
             Self::MovesClaimed => "moves_claimed",
             Self::TakenOver => "taken_over",
             Self::IdInUse => "id_in_use",
+            Self::BannedServer => "banned_server",
+            Self::MovesBanned => "moves_banned",
             Self::Expelled => "expelled",
             Self::Retired => "retired",
             Self::KeyInUrl => "key_in_url",
@@ -129,6 +133,12 @@ impl fmt::Display for Skip {
             }
             Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
             Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
+            Self::BannedServer => f.write_str(
+                "a node with this host and port is banned or expelled; keep its id and URL, or remove the row",
+            ),
+            Self::MovesBanned => f.write_str(
+                "the node with this id is banned or expelled, so it keeps its server; give the new URL another id",
+            ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),
             Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}"),

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::apply::SyncSummary;
+use super::banned_servers::BannedServers;
 use super::key_of;
 use super::rows::{ListRow, Prepared, Skip};
 use crate::base::limits::LIST_CHANGE_ROWS;
@@ -146,9 +147,25 @@ impl<'a> Neighbours<'a> {
     }
 
     /// The places of the rows that the cluster refuses.
-    fn refused_places(&self, list: &str, rows: &[(usize, ListRow)]) -> BTreeSet<String> {
-        let refused = rows.iter().filter(|(_, row)| self.effect_of(key_of(list, &row.id), row).is_err());
+    fn refused_places(&self, list: &str, rows: &[(usize, ListRow)], banned: &BannedServers<'_>) -> BTreeSet<String> {
+        let refused = rows.iter().filter(|(_, row)| self.planned_effect(key_of(list, &row.id), row, banned).is_err());
         refused.map(|(_, row)| row.endpoint.place()).collect()
+    }
+
+    /// Like [`Self::effect_of`], but with the bans. A restore repeats syncs without this test, because the bans in a
+    /// backup may have ended before them.
+    fn planned_effect(
+        &self,
+        node: NodeId,
+        row: &ListRow,
+        banned: &BannedServers<'_>,
+    ) -> Result<(RowEffect, NodeId), Skip> {
+        let effect = self.effect_of(node, row);
+        // Only the expelled server's own row is left out on purpose.
+        if matches!(effect, Ok(_) | Err(Skip::Expelled)) {
+            banned.check(&node, row)?;
+        }
+        effect
     }
 
     /// `node` is the [key](key_of) of the row.
@@ -185,12 +202,11 @@ impl<'a> Neighbours<'a> {
 
     /// An owner proves a claim at the root of the server, so the claim holds for each path there.
     fn claim_covers(&self, member: &Member, wanted: &Endpoint) -> bool {
-        let Some(old) = member.profile.approved_endpoint().map(Endpoint::place) else { return false };
-        let new = wanted.place();
+        let Some(old) = member.profile.approved_endpoint() else { return false };
         if self.state.has(Feature::ClaimCoversServer) {
-            old.split('/').next() == new.split('/').next()
+            old.server() == wanted.server()
         } else {
-            old == new
+            old.place() == wanted.place()
         }
     }
 }
@@ -241,9 +257,10 @@ impl State {
         let mut missing: Vec<_> =
             own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped()).collect();
 
+        let banned = BannedServers::of(self);
         // A row that is skipped must not drop the member that has its id or its URL.
         let all_missing = missing.iter().map(|(_, (node, _))| *node).collect();
-        let mut kept = Neighbours::of(self, list, &all_missing)?.refused_places(list, &prepared.rows);
+        let mut kept = Neighbours::of(self, list, &all_missing)?.refused_places(list, &prepared.rows, &banned);
         kept.append(&mut prepared.kept);
         for (id, (_, member)) in &missing {
             if kept.contains(**id) || member.profile.approved_endpoint().is_some_and(|it| kept.contains(&it.place())) {
@@ -262,7 +279,7 @@ impl State {
         let mut accepted = Vec::new();
         for (at, row) in &prepared.rows {
             let node = own.get(row.id.as_str()).map_or_else(|| key_of(list, &row.id), |(node, _)| *node);
-            match neighbours.effect_of(node, row) {
+            match neighbours.planned_effect(node, row, &banned) {
                 Ok((effect, node)) => accepted.push((*at, effect, node, row)),
                 Err(skip) => skipped.push((*at, skip)),
             }

@@ -1,4 +1,4 @@
-//! A policy's ban of a listed member.
+//! Bans and expulsions of listed members.
 
 use super::*;
 use crate::FeatureLevel;
@@ -85,4 +85,53 @@ fn the_only_member_is_banned_unless_its_origin_or_the_supers_link_may_be_the_cau
         }
         assert_eq!(standing(&world).is_excluded(), is_banned, "{verdict:?}, {facts}");
     }
+}
+
+/// Lists in which `a` is banned by a policy, banned by an operator, or expelled.
+fn excluded() -> [World; 3] {
+    let [by_operator, expelled] =
+        [Operation::Ban { node: key("a"), rounds: 6 }, Operation::Expel(key("a"))].map(|operation| {
+            let mut world = World::with_list("enforce", "abcd");
+            world.operate("", operation).reply.unwrap();
+            world
+        });
+    [banned(FeatureLevel::NEWEST), by_operator, expelled]
+}
+
+#[test]
+fn no_id_path_or_list_brings_a_banned_server_back() {
+    for row in ["new http://a.org", "- http://a.org/pub", "new https://a.org/pub", "d http://a.org/pub"] {
+        for mut world in excluded() {
+            // The second sync may find the member dropped.
+            for _ in 0..2 {
+                let plan = world.sync(&[row, "b http://b.org", "c http://c.org"]);
+                assert_eq!(plan.skipped, [(0, Skip::BannedServer)], "{row}");
+                world.check_listed(2, "");
+            }
+            assert!(world.state.pool().iter().all(|entry| entry.endpoint.server() != "a.org"), "{row}");
+
+            let other = world.state.plan_sync("other", prepare(&rows(&["x http://a.org/x"]))).unwrap();
+            assert_eq!(other.skipped, [(0, Skip::BannedServer)]);
+        }
+    }
+}
+
+#[test]
+fn renumbered_rows_give_a_ban_to_no_other_server() {
+    for mut world in excluded() {
+        let plan = world.sync(&["a http://b.org", "b http://a.org", "c http://c.org", "d http://d.org"]);
+        assert_eq!((plan.skipped, plan.changes), (vec![(0, Skip::MovesBanned), (1, Skip::BannedServer)], vec![]));
+    }
+}
+
+#[test]
+fn a_ban_leaves_other_services_alone_and_blocks_its_server_only_while_it_lasts() {
+    let mut world = World::with_list("enforce", "a");
+    world.sync(&["a http://a.org", "b http://a.org/b"]);
+    world.operate("", Operation::Ban { node: key("a"), rounds: 6 }).reply.unwrap();
+    let plan = world.sync(&["a http://a.org/pub", "b https://a.org/b", "c http://a.org:8080"]);
+    assert_eq!((plan.skipped, world.listed("a").hot.standing), (vec![], Standing::Banned));
+
+    world.check_listed(8, "");
+    assert_eq!(world.sync(&["new http://a.org"]).skipped, []);
 }

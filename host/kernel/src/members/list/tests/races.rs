@@ -51,6 +51,19 @@ fn an_outdated_plan_changes_nothing() {
 }
 
 #[test]
+fn a_ban_outdates_a_plan_that_renames_or_moves_its_member_from_level_15_on() {
+    for (level, is_applied) in [(FeatureLevel(14), true), (FeatureLevel::NEWEST, false)] {
+        for row in ["new http://a.org", "a http://moved.org"] {
+            let mut world = World::with_checks_at(level, "enforce", "");
+            world.sync_letters("a");
+            let sync = plan(&world, "mirrors", &[row]).remove(0);
+            world.operate("", Operation::Ban { node: key("a"), rounds: 9 }).reply.unwrap();
+            assert_eq!(world.operate("", sync).reply.is_ok(), is_applied, "{row}");
+        }
+    }
+}
+
+#[test]
 fn rounds_and_unrelated_changes_do_not_outdate_a_plan() {
     let mut world = World::with_list("enforce", "ab");
     let sync = plan(&world, "mirrors", &["a http://a.org", "c http://c.org"]).remove(0);

@@ -1,0 +1,49 @@
+//! Keeps a ban or an expulsion with its server.
+//!
+//! Both belong to a member, and a row finds its member by its id. A new id or path would thus give the server a fresh
+//! start, and renumbered rows would give its ban to another server.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+
+use super::rows::{ListRow, Skip};
+use crate::members::Member;
+use crate::members::admission::AdmissionError;
+use crate::{NodeId, State};
+
+/// The servers of all members that are banned or expelled, including those of other lists and of dropped rows.
+pub(super) struct BannedServers<'a> {
+    state: &'a State,
+    servers: BTreeSet<String>,
+}
+
+impl<'a> BannedServers<'a> {
+    pub(super) fn of(state: &'a State) -> Self {
+        let servers = state.members.iter().filter_map(|(node, member)| banned_server(state, node, member));
+        Self { state, servers: servers.collect() }
+    }
+
+    /// Checks that a row neither escapes a ban nor inherits one. `node` is the [key](super::key_of) of the row.
+    pub(super) fn check(&self, node: &NodeId, row: &ListRow) -> Result<(), Skip> {
+        let member = self.state.members.get(node);
+        let server = row.endpoint.server();
+        if let Some(own) = member.and_then(|member| banned_server(self.state, node, member)) {
+            return if own == server { Ok(()) } else { Err(Skip::MovesBanned) };
+        }
+
+        // A ban of one service takes no other service of that server off its list.
+        let present = member.filter(|member| member.is_on_list()).and_then(|member| member.profile.approved_endpoint());
+        if self.servers.contains(&server) && present.is_none_or(|present| present.place() != row.endpoint.place()) {
+            return Err(Skip::BannedServer);
+        }
+        Ok(())
+    }
+}
+
+/// The server of a member; `None` unless the member is banned or expelled.
+fn banned_server(state: &State, node: &NodeId, member: &Member) -> Option<String> {
+    if !member.is_banned(state.meta.settled) && state.check_key(node) != Err(AdmissionError::Expelled) {
+        return None;
+    }
+    Some(member.profile.endpoint()?.server())
+}
