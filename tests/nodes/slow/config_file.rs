@@ -199,7 +199,7 @@ impl Table {
         let manager = &context.part::<SuperPart>().unwrap().policies;
         let stage = async || {
             let component = bytes(&source.component).into();
-            manager.stage_candidate(Slot::Signing, component, &source.config, AuthMethod::Socket, None).await
+            manager.stage_candidate(Slot::Signing, component, &source.config, false, AuthMethod::Socket, None).await
         };
         repeat(stage).await.unwrap().unwrap().policy
     }

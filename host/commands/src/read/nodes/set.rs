@@ -37,7 +37,7 @@ use crate::options::values::{reason, server_name};
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),
-    mut_arg("declare_public", |option| option.requires("endpoint")),
+    mut_arg("declare_public", |option| option.conflicts_with_all(["class", "labels", "removed_labels", "from"])),
     after_help = "Examples:
   pingward nodes set follower-1 --class 2 --reason \"new hardware\"
   pingward nodes set follower-1 --label country=DE --label weight=10
