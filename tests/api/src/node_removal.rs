@@ -22,10 +22,17 @@ async fn an_operator_removes_members_that_left() {
     let month = rig.operate("POST", "/v1/nodes/remove", &json!({ "absent_days": 30 })).await.json();
     assert_eq!(month, json!({ "removed": 0, "remaining": 0, "remaining_points": 0 }));
 
-    assert_eq!(rig.operate("DELETE", &path, &reason).await.json(), json!({ "changed": 1 }));
-    assert_eq!(rig.get(&path).await.code(), "unknown_node");
+    // No payout was closed yet, but one may come.
     let rest = json!({ "absent_days": 0, "reason": "cleaning up" });
-    let removed = rig.operate("POST", "/v1/nodes/remove", &rest).await.json();
+    for (method, path, body) in [("DELETE", path.as_str(), &reason), ("POST", "/v1/nodes/remove", &rest)] {
+        let refusal = rig.operate(method, path, body).await;
+        assert!(refusal.code() == "not_removable" && refusal.text.contains("to_wallets=true"), "{}", refusal.text);
+    }
+
+    let removed = rig.operate("DELETE", &format!("{path}?to_wallets=true"), &reason).await.json();
+    assert_eq!(removed, json!({ "changed": 1 }));
+    assert_eq!(rig.get(&path).await.code(), "unknown_node");
+    let removed = rig.operate("POST", "/v1/nodes/remove?to_wallets=true", &rest).await.json();
     assert_eq!(removed, json!({ "removed": 1, "remaining": 0, "remaining_points": 0 }));
     let followers = rig.read("/v1/nodes?role=follower").await;
     let names: Vec<_> = followers["nodes"].as_array().unwrap().iter().map(|node| node["name"].clone()).collect();

@@ -54,7 +54,7 @@ async fn the_details_of_a_node_show_the_answer_to_its_objection_and_its_retireme
     assert_eq!(explain::causes(&rejected), ["no_answer", "banned", "objection"]);
     explain::assert_says(&rejected, &["The last objection is rejected. The next one is possible from"]);
     assert_eq!(rig.read("/v1/objections?open=true").await["objections"], json!([]));
-    assert_eq!(send(&rig, 1, ("/v1/retirements", "retirement"), json!({ "sequence": 2 })).await.json()["paid"], 10);
+    assert_eq!(send(&rig, 1, ("/v1/retirements", "retirement"), json!({ "sequence": 2 })).await.json()["paid"], 0);
     let node = rig.read(&format!("/v1/nodes/{}", key(1).id())).await;
-    assert_eq!(json!([node["objection"]["answer"], node["retired"], node["wallet"]]), json!(["no", true, 10]));
+    assert_eq!(json!([node["objection"]["answer"], node["retired"], node["earned"]]), json!(["no", true, 10]));
 }

@@ -261,8 +261,7 @@ async fn a_preview_warns_of_likely_mistakes() {
     let rig = rig().await;
     let warnings = async |body| column(&preview(&rig, body).await["warnings"], "code");
     assert_eq!(warnings(json!({ "name": "a", "rate": "0.1", "decimals": 2 })).await, json!([]));
-    let codes = json!(["price_not_kept", "rounded_to_zero"]);
-    assert_eq!(warnings(json!({ "name": "a", "budget": "2", "decimals": 0 })).await, codes);
+    assert_eq!(warnings(json!({ "name": "a", "budget": "2", "decimals": 0 })).await, json!(["price_not_kept"]));
     assert_eq!(warnings(json!({ "name": "a", "rate": "0.002", "decimals": 0 })).await, json!(["empty"]));
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));

@@ -14,6 +14,7 @@ pub const ROUTES: &[(&str, &str)] = &[
     ("--owner", "?owner=KEY"),
     ("--read local", "?read=local"),
     ("--remove-others", "field remove_others"),
+    ("--to-wallets", "?to_wallets=true"),
     ("--until {time}", "field until"),
     ("pingward accounts", "GET /v1/accounts/{key}"),
     ("pingward accounts {key}", "GET /v1/accounts/{key}"),

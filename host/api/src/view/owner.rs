@@ -116,8 +116,8 @@ pub struct RetirementView {
     pub time_ms: u64,
     /// The owner's reason; null if none was given.
     pub reason: Option<String>,
-    /// The earned points that went to the wallet of the member's owner, or else to its own. With a payout address, they
-    /// wait for the next payout instead, and this is 0.
+    /// The earned points that went to the wallet of the member's owner, or else to its own. From feature level 15
+    /// on, they wait for a payout instead, and this is 0.
     pub paid: i64,
 }
 

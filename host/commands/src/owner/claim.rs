@@ -69,7 +69,12 @@ impl Claim {
             None => None,
         };
 
-        let nodes = if node.is_none() { options.active_nodes(&api, signer.id()).await? } else { Vec::new() };
+        let nodes = match (node, self.amount) {
+            (Some(_), _) => Vec::new(),
+            // Retired nodes count too, because they keep their points.
+            (None, Amount::All) => options.nodes_where(&api, signer.id(), |_| true).await?,
+            (None, Amount::Exactly(_)) => options.active_nodes(&api, signer.id()).await?,
+        };
         let node = match (node, self.amount) {
             (None, Amount::Exactly(_)) => Some(only_node(&nodes)?),
             _ => node,

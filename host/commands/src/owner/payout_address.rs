@@ -73,7 +73,7 @@ impl SetPayoutAddress {
 
 pub(crate) fn payout_address_text(answer: &Ownership) -> String {
     match &answer.payout_address {
-        Some(address) => format!("{} is paid out to {}\n", name(answer), field(address)),
+        Some(address) => format!("{} has the payout address {}\n", name(answer), field(address)),
         None => format!("{} has no payout address, and keeps its points\n", name(answer)),
     }
 }

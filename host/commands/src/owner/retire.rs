@@ -1,12 +1,11 @@
 //! `retire`: removes a node at the request of its owner.
 
 use api::payload::RetirementPayload;
-use api::view::{Payouts, RetirementView};
+use api::view::RetirementView;
 use clap::Args;
 use kernel::Feature;
 use kernel::base::plain;
 
-use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{OwnerOptions, Validity};
@@ -19,9 +18,8 @@ use crate::{block_on, renaming};
 /// The node leaves without a strike. The supers then refuse its key, and it stops if it still runs. You cannot undo
 /// this; for a pause, use `pingward maintenance`.
 ///
-/// With a payout address, its earned points wait for the next payout. Without one, they wait for an address if the network
-/// has made payouts. Otherwise they go to the wallet of the key that signs, which no payout covers. To be paid for them,
-/// first run `pingward owner payout-address`.
+/// Its earned points wait for a payout, which needs an address from `pingward owner payout-address`. In a network that
+/// makes no payouts, take them with `pingward claim`.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward retire --config node.toml --reason \"the machine was sold\"
@@ -48,7 +46,8 @@ impl Retire {
         let name = owner.name();
         if !self.owner.request.sign.is_sign_only() {
             let account = owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref()));
-            let points = points_text(account, keeps_points(&owner.api).await);
+            let keeps_points = matches!(owner.api.cluster_has(Feature::SafeDefaults).await, Ok(Some(true)));
+            let points = points_text(account, keeps_points);
             self.confirm.ask(&format!("Retire {name}? This cannot be undone. {points}"))?;
         }
 
@@ -66,21 +65,12 @@ impl Retire {
     }
 }
 
-/// Whether the cluster keeps the points of a node that retires without an address; `None` if that cannot be read.
-async fn keeps_points(api: &ApiClient) -> Option<bool> {
-    let makes_payouts = api.read::<Payouts>("/v1/payouts?limit=1").await.ok()?.makes_payouts;
-    if !makes_payouts {
-        return Some(false);
-    }
-    api.cluster_has(Feature::PointsAwaitPayout).await.ok()?
-}
-
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.
-fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: Option<bool>) -> String {
-    let fate = match keeps_points {
-        Some(true) => "wait until you set one with `pingward owner payout-address`.",
-        Some(false) => "go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
-        None => "may go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`.",
+fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: bool) -> String {
+    let fate = if keeps_points {
+        "wait until you claim them, or set one with `pingward owner payout-address`."
+    } else {
+        "may go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`."
     };
 
     match account {

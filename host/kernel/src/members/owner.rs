@@ -92,8 +92,8 @@ pub enum OwnerAction {
         #[n(0)]
         start_ms: Option<u64>,
     },
-    /// Takes the member out of the network, and moves its earned points to its wallet. With a payout address, or in a
-    /// network that makes payouts, they wait for a payout instead.
+    /// Takes the member out of the network. Its earned points wait for a payout; see
+    /// [`State::keeps_points_at_retirement`] for earlier feature levels.
     #[n(2)]
     Retire {
         /// The owner's reason; may be empty.

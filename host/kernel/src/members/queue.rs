@@ -1,8 +1,8 @@
 //! The queue: the members that are pinged. It changes only when a round is settled or the cluster is restored.
 //!
 //! At a settlement, members that said goodbye, were banned or became outdated leave the queue, and members that joined
-//! enter it. A member that has been out of the queue for `forget_days` is forgotten, and its points go to its
-//! wallet, unless they wait for a payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members.
+//! enter it. A member that has been out of the queue for `forget_days` is forgotten, unless its points wait for a
+//! payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members.
 
 use alloc::vec::Vec;
 
@@ -46,7 +46,7 @@ impl QueueRule {
             && member.rounds_absent(self.round) > self.keep_rounds
             && !member.is_on_list()
             && (self.removes_abandoned || member.hot.earned == Points::ZERO)
-            && !self.payout_wait.holds(member, self.round)
+            && !self.payout_wait.keeps(member, self.round)
             && !member.has_unexpired_request(confirmed_ms)
             // If rounds have become longer, the member may have left less than `forget_days` ago. It must not be
             // forgotten while its last claim can be retried, because the retry would count as a new claim.

@@ -25,7 +25,7 @@ impl State {
             return Some("it is on a list: take its row out, and sync the list first".into());
         }
         // Its id could otherwise be listed again at once, and get another owner.
-        if member.is_claimed() && member.retirement().is_none() {
+        if member.is_claimed() && member.retirement().is_none() && !self.stays_only_for_points(member) {
             return Some("an owner has claimed it: it is forgotten after `guardrails.forget_days`".into());
         }
         if !hot.queue_state.is_out() {
@@ -69,6 +69,14 @@ impl State {
             return None;
         }
         Some(format!("it has left only now: retry after round {}", settled.plus(MIN_ROUNDS_ABSENT - rounds_absent)))
+    }
+
+    /// Whether the member has earned points, and has been absent for longer than `guardrails.forget_days`.
+    fn stays_only_for_points(&self, member: &Member) -> bool {
+        let settings = &self.meta.settings;
+        self.has(Feature::SafeDefaults)
+            && member.hot.earned > Points::ZERO
+            && member.rounds_absent(self.meta.settled) > settings.rounds_in_days(settings.forget_days)
     }
 
     /// The members that can be removed, and could have joined again in the last `days` days but did not. In ascending

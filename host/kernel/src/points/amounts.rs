@@ -143,9 +143,9 @@ impl Price {
         self.decimals.parse(&self.value).ok().filter(|_| self.basis == Basis::Budget)
     }
 
-    /// The fewest points whose amount is not 0; `None` for a budget, and for a rate that [`Price::check`] refuses.
-    pub(crate) fn points_of_one_unit(&self) -> Option<i64> {
-        let (units, points) = self.fraction(1).ok().filter(|(units, _)| self.basis == Basis::Rate && *units > 0)?;
+    /// The fewest points whose amount is not 0 in a payout of `total` points; `None` if [`Price::check`] refuses the price.
+    pub(crate) fn points_of_one_unit(&self, total: u64) -> Option<i64> {
+        let (units, points) = self.fraction(total).ok().filter(|(units, _)| *units > 0)?;
         i64::try_from(u128::from(points).div_ceil(units)).ok()
     }
 
@@ -300,7 +300,10 @@ mod tests {
         let rate = price(Basis::Rate, "00.001250", 2);
         assert_eq!((rate.value.as_str(), rate.budget()), ("0.00125", None));
         assert_eq!([7, 8, 8_000].map(|points| rate.amount(points, 0)), [Ok(0), Ok(1), Ok(1_000)]);
-        assert_eq!((rate.points_of_one_unit(), price(Basis::Budget, "1", 0).points_of_one_unit()), (Some(8), None));
+        assert_eq!(
+            (rate.points_of_one_unit(9), price(Basis::Budget, "2", 0).points_of_one_unit(9)),
+            (Some(8), Some(5))
+        );
         assert_eq!(price(Basis::Budget, "100.00", 2).value, "100");
         assert_eq!(Price::new(Basis::Rate, "0.0", Decimals::new(2)), Err(AmountError::Zero));
         assert_eq!(price(Basis::Rate, "1", 30).check(u64::MAX), Err(AmountError::TooLarge));

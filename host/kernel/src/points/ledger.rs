@@ -186,6 +186,10 @@ impl State {
             return Some(Err(rejection));
         }
 
+        if let Err(rejection) = self.check_receiver(&claim.to) {
+            return Some(Err(rejection));
+        }
+
         let max = self.points_max();
         if matches!(claim.amount, Amount::Exactly(amount) if amount == 0 || self.has(Feature::PointsLimit) && amount > max)
         {
@@ -220,6 +224,15 @@ impl State {
         let receipts = self.wallets.get(&transfer.from).and_then(|wallet| wallet.transfer.as_ref()?.receipts.as_ref());
         let first = transfer.request().first_answer(receipts, &self.meta, self.meta.stamp_ms.max(transfer.now_ms));
         first.and_then(Result::ok).map_or(transfer.digest, |(digest, _)| *digest)
+    }
+
+    /// The key of a listed member is a hash, so nobody could sign a transfer from its wallet.
+    fn check_receiver(&self, to: &NodeId) -> Result<(), Rejection> {
+        if self.has(Feature::SafeDefaults) && self.members.get(to).is_some_and(Member::is_listed) {
+            let what = "the receiver is a listed node, whose wallet nobody can spend: name its owner's key instead";
+            return Err(Rejection::Malformed { what: what.into() });
+        }
+        Ok(())
     }
 
     /// The largest amount that a claim or transfer can name.
@@ -392,6 +405,10 @@ impl State {
         }
         let last_sequence = last.map_or(0, |last| last.sequence);
         if let Err(rejection) = request.check_validity(last_sequence, receipts, self.meta.level, now_ms) {
+            return Some(Err(rejection));
+        }
+
+        if let Err(rejection) = self.check_receiver(&transfer.to) {
             return Some(Err(rejection));
         }
 

@@ -60,7 +60,7 @@ pub struct Payout {
     /// The members that kept their points because they have no address.
     #[n(7)]
     pub without_address: Share,
-    /// The members that kept their points because they have too few for the minimum, or for any amount at the rate.
+    /// The members that kept their points because they have too few for the minimum, or for any amount at the price.
     #[n(8)]
     pub below_minimum: Share,
     /// The members that kept their points because they are expelled.
@@ -303,7 +303,8 @@ impl Member {
 pub(crate) struct PayoutWait {
     level: FeatureLevel,
     last_payout: RoundId,
-    /// See [`State::least_payable`]; that of the last payout.
+    /// See [`State::least_payable`]; that of the last payout. Under a budget it may be too high, because the summary does not
+    /// tell the points below the minimum from those that were worth 0.
     least_payable: Points,
     longest_rounds: u64,
     makes_payouts: bool,
@@ -312,14 +313,27 @@ pub(crate) struct PayoutWait {
 }
 
 impl PayoutWait {
+    /// Whether the cluster must not forget the member. It cannot know that a first payout will never come; an operator can.
+    pub(crate) fn keeps(self, member: &Member, settled: RoundId) -> bool {
+        let has_points = self.level.has(Feature::SafeDefaults) && member.hot.earned > Points::ZERO;
+        has_points && self.may_wait(member, settled) || self.holds(member, settled)
+    }
+
+    /// An address, a higher price or the first payout may never come. Keys cost nothing, so members that wait for one of
+    /// them could fill the table.
+    fn may_wait(self, member: &Member, settled: RoundId) -> bool {
+        !self.needs_space || member.rounds_absent(settled) <= self.longest_rounds
+    }
+
+    /// Whether not even an operator may remove the member.
     pub(crate) fn holds(self, member: &Member, settled: RoundId) -> bool {
         if member.hot.earned <= Points::ZERO {
             return false;
         }
 
         let address = member.payout_address();
-        let is_recent = member.rounds_absent(settled) <= self.longest_rounds;
         if !self.level.has(Feature::PointsAwaitPayout) {
+            let is_recent = member.rounds_absent(settled) <= self.longest_rounds;
             return address.is_some() && self.last_payout < member.hot.left_at && is_recent;
         }
 
@@ -328,9 +342,7 @@ impl PayoutWait {
         match (is_payable, self.makes_payouts) {
             (true, true) => true,
             (false, false) => false,
-            // The address, a higher rate or the first payout may never come. Keys cost nothing, so these members could fill
-            // the table.
-            (true, false) | (false, true) => is_recent || !self.needs_space,
+            (true, false) | (false, true) => self.may_wait(member, settled),
         }
     }
 }
@@ -364,7 +376,9 @@ impl State {
 
     /// Whether a retirement leaves the member's points for a payout, instead of moving them to a wallet.
     pub fn keeps_points_at_retirement(&self, member: &Member) -> bool {
-        member.payout_address().is_some() || self.has(Feature::PointsAwaitPayout) && self.makes_payouts()
+        self.has(Feature::SafeDefaults)
+            || member.payout_address().is_some()
+            || self.has(Feature::PointsAwaitPayout) && self.makes_payouts()
     }
 
     pub(crate) fn payout_wait(&self) -> PayoutWait {
@@ -373,7 +387,9 @@ impl State {
         PayoutWait {
             level: self.meta.level,
             last_payout: last.map_or(RoundId(0), |payout| payout.round),
-            least_payable: self.least_payable(last.and_then(|payout| payout.price.as_ref())),
+            least_payable: last.map_or(Points::ZERO, |payout| {
+                self.least_payable(payout.price.as_ref(), payout.paid.points.plus(payout.below_minimum.points))
+            }),
             longest_rounds: settings.rounds_in_days(PAYOUT_WAIT_DAYS),
             makes_payouts: self.makes_payouts(),
             needs_ethereum: self.needs_ethereum(),

@@ -21,7 +21,7 @@ use crate::{
     ReportOutdated, RoundId, RowWrite, Seat, SettingChange, Settings, Settle, Standing, Super, Unready,
 };
 
-const SEED: u64 = 0x9e37_79b9;
+const SEED: u64 = 0x9e37_79ba;
 const POLICIES: [&str; 12] = [
     "flat",
     "all:-7",

@@ -78,8 +78,8 @@ pub async fn respond<T: Send + 'static>(
 
 /// Retires a node.
 ///
-/// The node leaves the queue without a strike, its earned points go to its owner's wallet, and the supers refuse its
-/// key. With a payout address, the points wait for the next payout instead. The owner cannot undo this.
+/// The node leaves the queue without a strike, and the supers refuse its key. Its earned points wait for a payout or a
+/// claim. The owner cannot undo this.
 /// If the node has an owner key, only that key may sign.
 #[utoipa::path(post, path = "/v1/retirements", tag = "signed",
     request_body(content = Envelope, description = "The payload is a RetirementPayload, type application/vnd.pingward.retirement+json"),

@@ -170,10 +170,10 @@ async fn validators() -> Scene {
     Scene::of(rig, samples)
 }
 
-/// Follower 1 has left the queue.
+/// Follower 1 has left the queue without points.
 async fn departed_member() -> Scene {
     let mut rig = Rig::new().await.with_followers(3).await;
-    rig.settle(&[]).await;
+    rig.settle(&[1]).await;
     rig.propose(Command::Leave(Leave { node: key(1).id(), now_ms: rig.group.now_ms() })).await;
     for _ in 0..5 {
         rig.settle(&[1]).await;

@@ -38,7 +38,8 @@ pub struct ClosePayoutBody {
     /// points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// Instead of a rate: the amount that all paid points share, such as `1000`.
+    /// Instead of a rate: the amount that all paid points share, such as `1000`. An address whose share is rounded down to
+    /// 0 keeps its points.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<String>,
     /// The number of decimals of the currency, up to 30. A rate or a budget needs it.
@@ -91,7 +92,7 @@ pub struct PayoutPreview {
     pub amount: Option<String>,
     /// The members that keep their points because they have no payout address.
     pub without_address: MembersAndPoints,
-    /// The members that keep their points because their address has less than the minimum, or is worth 0 at the rate.
+    /// The members that keep their points because their address has less than the minimum, or is worth 0 at the price.
     pub below_minimum: MembersAndPoints,
     /// The members that keep their points because their keys are expelled.
     pub withheld: MembersAndPoints,

@@ -17,11 +17,12 @@ use crate::text::pluralize;
 
 /// Remove a node that left, or all nodes that have been absent for some days
 ///
-/// The cluster removes such nodes itself after `guardrails.forget_days`. Nodes that are in the queue, suspended or
-/// banned cannot be removed. A removed node that connects again joins as a new one, unless it was retired.
+/// The cluster removes such nodes itself after `guardrails.forget_days`, unless they have earned points. Nodes that are in
+/// the queue, suspended or banned cannot be removed. A removed node that connects again joins as a new one, unless it was
+/// retired.
 ///
-/// Its earned points go to a wallet, which no payout covers; the wallet and its movements of points stay. A node
-/// whose points wait for a payout cannot be removed.
+/// Pay a node's earned points out first. Before the first payout, --to-wallets also removes a node that has points and no
+/// payout address. Its wallet and its movements of points stay.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward nodes remove follower-3 --reason \"switched off\"
@@ -37,6 +38,9 @@ pub struct RemoveNodes {
     /// Show how many nodes would be removed, and remove none
     #[arg(long, requires = "absent_days", conflicts_with = "node")]
     dry_run: bool,
+    /// Move earned points to wallets, which no payout covers; for networks that make no payouts
+    #[arg(long)]
+    to_wallets: bool,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "removed by hand")]
     reason: String,
@@ -49,14 +53,14 @@ pub struct RemoveNodes {
 impl RemoveNodes {
     pub(super) async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
+        let query = if self.to_wallets { "?to_wallets=true" } else { "" };
         if let Some(node) = &self.node {
             let node = resolve::node(&api, node).await?;
             let earned = api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await.ok().and_then(|it| it.earned);
-            let unless = if earned == Some(0) { "" } else { " A node whose points wait for a payout is not removed." };
             let name = resolve::label(&api, node).await;
-            self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}{unless}", wallet_text(earned)))?;
+            self.confirm.ask(&format!("Remove {name}? This cannot be undone.{}", self.points_text(earned)))?;
 
-            let route = format!("/v1/nodes/{node}");
+            let route = format!("/v1/nodes/{node}{query}");
             let body = Reason { reason: self.reason };
             let message = |_: &IgnoredAny| format!("removed {node}");
             return self.connection.send_change(&api, (Method::DELETE, &route), &body, message).await;
@@ -64,19 +68,24 @@ impl RemoveNodes {
 
         let absent_days =
             self.absent_days.ok_or_else(|| Failure::usage("no node is named", "name one, or use --absent-for 30d"))?;
-        let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason };
+        let body = RemoveAbsentBody { absent_days, dry_run: self.dry_run, reason: self.reason.clone() };
         if !self.dry_run {
             let dry_run = RemoveAbsentBody { dry_run: true, ..body.clone() };
             let found: Removed = decode(&api.send(Method::POST, "/v1/nodes/remove", &dry_run).await?)?;
             let days = pluralize(&absent_days, "day", "days");
-            let points = wallet_text(found.remaining_points);
+            let points = self.points_text(found.remaining_points);
             self.confirm
                 .ask(&format!("Remove all nodes that have been absent for {days}? This cannot be undone.{points}"))?;
         }
 
+        let route = format!("/v1/nodes/remove{query}");
         self.connection
-            .send_change(&api, (Method::POST, "/v1/nodes/remove"), &body, |answer| removal_text(answer, self.dry_run))
+            .send_change(&api, (Method::POST, &route), &body, |answer| removal_text(answer, self.dry_run))
             .await
+    }
+
+    fn points_text(&self, earned: Option<i64>) -> String {
+        if self.to_wallets { wallet_text(earned) } else { String::new() }
     }
 }
 
@@ -87,7 +96,7 @@ fn wallet_text(earned: Option<i64>) -> String {
         Some(points) => pluralize(&points, "earned point", "earned points"),
         None => "any earned points".into(),
     };
-    format!(" A removal moves {points} to wallets, which no payout covers.")
+    format!(" With --to-wallets, a removal moves {points} to wallets, which no payout covers.")
 }
 
 fn removal_text(answer: &Removed, is_dry_run: bool) -> String {
@@ -113,7 +122,10 @@ mod tests {
     #[test]
     fn a_removal_says_beforehand_where_points_go() {
         let found = Removed { removed: 0, remaining: 2, remaining_points: Some(30) };
-        assert!(removal_text(&found, true).contains("2 nodes. A removal moves 30 earned points to wallets"));
+        assert!(
+            removal_text(&found, true)
+                .contains("2 nodes. With --to-wallets, a removal moves 30 earned points to wallets")
+        );
         assert!(wallet_text(None).contains("any earned points"));
         assert_eq!(wallet_text(Some(0)), "");
     }

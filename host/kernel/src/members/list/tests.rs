@@ -1,7 +1,7 @@
 use super::rows::{InputRow, Skip, prepare};
 use super::sync::{RowEffect, SyncPlan};
 use super::*;
-use crate::base::envelope::{KEY_REPLACEMENT_TYPE, PAYOUT_ADDRESS_TYPE};
+use crate::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, PAYOUT_ADDRESS_TYPE};
 use crate::checks::report::CheckColumns;
 use crate::checks::service::{Endpoint, ServiceError};
 use crate::checks::target::Targets;
@@ -14,8 +14,10 @@ use crate::round::blame::ExcuseKind;
 use crate::round::facts::{Condition, Observation};
 use crate::signed_requests::tests::id;
 use crate::supers::restore::report::Subject;
-use crate::transcripts::world::World;
-use crate::{Command, Join, Operation, Points, Standing, testing};
+use crate::transcripts::world::{SimulatedRound, World, node};
+use crate::{
+    Amount, Claim, Command, Compensation, FeatureLevel, Join, Operation, Points, RoundId, Settings, Standing, testing,
+};
 
 mod bans;
 mod columns;
@@ -237,7 +239,7 @@ fn a_refused_row_never_drops_the_node_that_has_its_url() {
     assert_eq!((plan.changes, plan.skipped), (vec![], vec![(0, Skip::MovesClaimed)]));
 
     // An earlier level refuses the new id.
-    world.change_meta(|meta| meta.level = crate::FeatureLevel(13));
+    world.change_meta(|meta| meta.level = FeatureLevel(13));
     let plan = world.sync(&["new http://a.org", "b http://b.org"]);
     assert_eq!((plan.changes, plan.skipped), (vec![], vec![(0, Skip::ClaimedElsewhere)]));
 }
@@ -304,11 +306,52 @@ fn an_owner_cannot_undo_a_drop_with_a_follower() {
 }
 
 #[test]
+fn a_listed_member_receives_no_claim_and_no_transfer() {
+    for (level, is_refused) in [(FeatureLevel::NEWEST, true), (FeatureLevel(14), false)] {
+        let mut world = World::at_level(level, Settings::default(), &["flat"]);
+        world.apply(Command::Join(world.join("F"))).reply.unwrap();
+        (0..3).for_each(|_| drop(world.settle(&SimulatedRound::default())));
+        world.sync_letters("ab");
+        world.claim_listed("b");
+
+        let payer = node("F");
+        let claim = testing::claim(payer, 1, Amount::Exactly(5), world.now_ms);
+        world.apply(Command::Claim(claim.clone())).reply.unwrap();
+        for (sequence, to) in [(2, key("a")), (3, key("b"))] {
+            let claim = Claim { to, ..testing::claim(payer, sequence, claim.amount, world.now_ms) };
+            let transfer = testing::transfer(payer, to, sequence, 2, world.now_ms);
+            for command in [Command::Claim(claim), Command::Transfer(transfer)] {
+                assert_eq!(matches!(world.apply(command).reply, Err(Rejection::Malformed { .. })), is_refused);
+            }
+            assert_eq!(world.state.wallet_balance(&to) == Points::ZERO, is_refused);
+        }
+    }
+}
+
+#[test]
+fn a_dropped_member_with_points_stays_until_an_operator_removes_it() {
+    let mut world = World::with_list("enforce", "ab");
+    world.claim_listed("a");
+    let line = Compensation { node: key("a"), points: Points(5), round: RoundId(1), reason: String::new() };
+    world.operate("", Operation::Compensate(vec![line])).reply.unwrap();
+    world.sync_letters("b");
+    world.change_meta(|meta| (meta.settings.forget_days, meta.settings.interval_ms) = (1, 3_600_000));
+
+    world.check_listed(20, "");
+    assert!(world.operate("", Operation::RemoveMember(key("a"))).reply.is_err());
+    world.check_listed(10, "");
+    world.operate("", Operation::RemoveMember(key("a"))).reply.unwrap();
+}
+
+#[test]
 fn a_forgotten_id_returns_without_its_owner() {
     let mut world = World::with_list("enforce", "ab");
     world.claim_listed("a");
     world.sync_letters("b");
     world.change_meta(|meta| (meta.settings.forget_days, meta.settings.interval_ms) = (1, 3_600_000));
+    world.check_listed(1, "");
+    let claim = format!(r#""node":"{}","sequence":1,"amount":"all""#, key("a"));
+    world.submit(CLAIM_TYPE, &[OWNER], &claim).unwrap();
     world.check_listed(30, "");
     assert!(!world.state.members.contains_key(&key("a")));
     world.sync(&["a http://elsewhere.org", "b http://b.org"]);
@@ -426,7 +469,7 @@ fn a_restore_keeps_the_list_in_the_queue_and_repeats_later_syncs() {
     assert_eq!(world.pool_names(), "a", "the others have left, or have not passed at their new URLs");
 
     world.term.0 += 1;
-    world.apply(testing::start_term(world.term.0, crate::transcripts::world::node("new"), world.now_ms)).reply.unwrap();
+    world.apply(testing::start_term(world.term.0, node("new"), world.now_ms)).reply.unwrap();
     world.check_listed(3, "");
     assert_eq!((world.pool_names().as_str(), world.listed("d").owner_key()), ("abd", Some(id(OWNER))));
     assert!(world.listed("c").is_dropped() && world.listed("e").is_dropped());

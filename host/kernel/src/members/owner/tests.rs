@@ -177,14 +177,13 @@ fn below_level_5_only_the_last_request_can_be_repeated() {
 }
 
 #[test]
-fn a_retired_member_is_paid_out_and_cannot_return() {
+fn a_retired_member_keeps_its_points_and_cannot_return() {
     let mut world = cluster();
     ask(&mut world, OwnerAction::Retire { reason: "sold".into() }).unwrap();
     assert_eq!(join(&mut world), Err(Rejection::Retired));
 
     settle(&mut world, 6, &SimulatedRound::default());
-    assert_eq!((member(&world).hot.queue_state, member(&world).hot.earned), (QueueState::Out, Points::ZERO));
-    assert_eq!(world.state.wallets[&node("A")].balance, Points(10));
+    assert_eq!((member(&world).hot.queue_state, member(&world).hot.earned), (QueueState::Out, Points(10)));
     assert_eq!(join(&mut world), Err(Rejection::Retired));
 
     assert!(world.operate("", Operation::RemoveMember(node("A"))).reply.is_err(), "the request could be replayed");

@@ -156,7 +156,7 @@ fn a_new_length_of_rounds_shows_the_dates_of_scheduled_changes() {
 
 #[test]
 fn members_with_points_are_counted_if_the_level_forgets_them() {
-    for (level, forgotten) in [(FeatureLevel::FOUR, 0), (FeatureLevel::NEWEST, 2)] {
+    for (level, forgotten) in [(FeatureLevel::FOUR, 0), (FeatureLevel(14), 2), (FeatureLevel::NEWEST, 0)] {
         let mut world = cluster_at(level);
         for name in ["A", "B"] {
             world.apply(Command::Leave(Leave { node: node(name), now_ms: world.now_ms })).reply.unwrap();
@@ -174,10 +174,10 @@ fn members_with_points_are_counted_if_the_level_forgets_them() {
     }
 }
 
-/// Has a banned member, one that left with points, and one whose address is not that of Ethereum.
-fn cluster_with_cases() -> World {
+/// Has a banned member, one that left with points, one that left without, and one whose address is not that of Ethereum.
+fn cluster_with_cases(level: FeatureLevel) -> World {
     let settings = Settings { interval_ms: 3_600_000, forget_days: 3, ..Settings::default() };
-    let mut world = World::create(settings, &["flat"]);
+    let mut world = World::at_level(level, settings, &["flat"]);
     for name in ["A", "B", "C", "D"] {
         world.apply(Command::Join(world.join(name))).reply.unwrap();
     }
@@ -186,7 +186,11 @@ fn cluster_with_cases() -> World {
     world.apply(world.owner_request(node("A"), address)).reply.unwrap();
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
 
+    world.apply(Command::Join(world.join("E"))).reply.unwrap();
+    world.settle(&SimulatedRound::default());
     world.apply(Command::Leave(Leave { node: node("B"), now_ms: world.now_ms })).reply.unwrap();
+    world.apply(Command::Leave(Leave { node: node("E"), now_ms: world.now_ms })).reply.unwrap();
+    world.settle(&SimulatedRound { down: [node("E")].into(), ..SimulatedRound::default() });
     world.operate("", Operation::Ban { node: node("C"), rounds: 500 }).reply.unwrap();
     (0..30).for_each(|_| drop(world.settle(&SimulatedRound::default())));
     world
@@ -194,7 +198,8 @@ fn cluster_with_cases() -> World {
 
 #[test]
 fn the_preview_names_whom_a_form_of_addresses_stops_paying_or_removes() {
-    let mut world = cluster_with_cases();
+    // At the newest level, the points of B wait with either form.
+    let mut world = cluster_with_cases(FeatureLevel(14));
     let (affected, text) = effects(&world, "payouts.addresses", "ethereum");
     assert_eq!(affected, [("payouts.addresses", 1)]);
     assert!(text.starts_with("1 node has a payout address of another form") && text.ends_with(" a."), "{text}");
@@ -204,12 +209,12 @@ fn the_preview_names_whom_a_form_of_addresses_stops_paying_or_removes() {
     (0..2).for_each(|_| drop(world.settle(&SimulatedRound::default())));
     let (affected, text) = effects(&world, "payouts.addresses", "any");
     assert_eq!(affected, [("payouts.addresses", 1)]);
-    assert!(text.contains("is forgotten, and 20 earned points go to wallets") && text.ends_with(" b."), "{text}");
+    assert!(text.contains("is forgotten, and 30 earned points go to wallets") && text.ends_with(" b."), "{text}");
 }
 
 #[test]
 fn every_setting_that_changes_a_member_has_a_preview() {
-    let world = cluster_with_cases();
+    let world = cluster_with_cases(FeatureLevel::NEWEST);
     let after_two_rounds = |changes: Vec<SettingChange>| {
         let mut world = world.clone();
         world.operate("", Operation::ChangeSettings(changes)).reply.ok()?;

@@ -110,6 +110,13 @@ struct AddressTotal {
     has_leaver: bool,
 }
 
+impl AddressTotal {
+    /// A member that left would never reach the minimum, so its address needs none.
+    fn meets(&self, minimum: Points) -> bool {
+        self.points >= minimum || self.has_leaver
+    }
+}
+
 /// For each row, the points of the earlier rows with the same address.
 pub(crate) fn points_before(rows: &[PayoutRow]) -> Vec<Option<Points>> {
     let mut sums: BTreeMap<&PayoutAddress, Points> = BTreeMap::new();
@@ -182,10 +189,11 @@ impl State {
         Ok(())
     }
 
-    /// An address with fewer points keeps them, because their amount would be rounded down to 0.
-    pub(super) fn least_payable(&self, price: Option<&Price>) -> Points {
-        let rate = price.filter(|_| self.has(Feature::SafeDefaults));
-        rate.and_then(Price::points_of_one_unit).map_or(Points::ZERO, Points)
+    /// An address with fewer points keeps them, because their amount would be rounded down to 0. A budget is shared by `total`
+    /// points.
+    pub(super) fn least_payable(&self, price: Option<&Price>, total: Points) -> Points {
+        let price = price.filter(|_| self.has(Feature::SafeDefaults));
+        price.and_then(|price| price.points_of_one_unit(total.0.unsigned_abs())).map_or(Points::ZERO, Points)
     }
 
     /// What closing a payout would do now. A name that is closed stays so, whatever the other terms.
@@ -220,14 +228,13 @@ impl State {
             }
         }
 
-        let least_payable = self.least_payable(request.price.as_ref());
+        // Leaving an address out only raises the others' shares of a budget, so one pass finds all amounts of 0.
+        let sharing = totals.values().filter(|total| total.meets(minimum)).map(|total| total.points);
+        let least_payable = self.least_payable(request.price.as_ref(), sharing.fold(Points::ZERO, Points::plus));
         let mut rows = Vec::new();
         for (node, member, address, points) in candidates {
             let is_below = if self.has(Feature::MinimumPerAddress) {
-                // A member that left would never reach the minimum.
-                totals
-                    .get(address)
-                    .is_some_and(|total| total.points < least_payable || total.points < minimum && !total.has_leaver)
+                totals.get(address).is_some_and(|total| total.points < least_payable || !total.meets(minimum))
             } else {
                 points < minimum
             };

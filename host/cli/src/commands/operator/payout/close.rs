@@ -52,7 +52,7 @@ pub struct Close {
     /// The price of one point, such as 0.002; an address whose amount is rounded down to 0 keeps its points
     #[arg(long, value_name = "TOKENS")]
     rate: Option<String>,
-    /// Instead of a rate: an amount that the paid points share, such as 5000
+    /// Instead of a rate: an amount that the paid points share, such as 5000; an address whose share is 0 keeps its points
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
     /// The decimals of the currency, which a price needs: 2 for euros, 6 for USDC, 18 for ether
@@ -171,7 +171,7 @@ fn lacks_after(answer: &PayoutAnswer) -> bool {
 
 pub fn preview_text(preview: &PayoutPreview, limit: usize) -> String {
     let mut columns = Columns::new(&["payout", "nodes", "points"]);
-    let worthless = if preview.terms.rate.is_some() { ", or worth 0" } else { "" };
+    let worthless = if preview.terms.rate.is_some() || preview.terms.budget.is_some() { ", or worth 0" } else { "" };
     let below_minimum = format!("not paid: less than {}{worthless}", pluralize(&preview.minimum, "point", "points"));
     columns.row(["to be paid".into(), field(&preview.paid.members), field(&preview.paid.points)]);
     for (group, MembersAndPoints { members, points }) in [

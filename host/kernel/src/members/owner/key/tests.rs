@@ -51,6 +51,7 @@ fn only_the_owner_claims_retires_and_changes_the_owner() {
     world.submit(CLAIM_TYPE, &[OWNER], &of_1(r#""sequence":1,"amount":5"#)).unwrap();
     assert_eq!(world.balance(OWNER), 5, "the owner's wallet costs no fee");
     world.submit(RETIREMENT_TYPE, &[OWNER], &of_1(r#""sequence":1"#)).unwrap();
+    world.submit(CLAIM_TYPE, &[OWNER], &of_1(r#""sequence":2,"amount":"all""#)).unwrap();
     assert_eq!((world.balance(OWNER), world.balance(1)), (20, 0));
 }
 

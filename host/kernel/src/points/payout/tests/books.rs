@@ -89,13 +89,49 @@ fn an_address_whose_amount_is_rounded_to_0_keeps_its_points() {
     assert_eq!(close_with(&mut earlier, terms("march")).1.len(), 4);
 }
 
+/// A budget in a currency without decimals.
+fn budget(text: &str) -> Option<Price> {
+    Some(Price::new(Basis::Budget, text, Decimals::new(0)).unwrap())
+}
+
+#[test]
+fn an_address_whose_share_of_a_budget_is_0_keeps_its_points() {
+    let members = [("A", "shared"), ("B", "shared"), ("C", "c"), ("D", "d")];
+    let close_at = |level, tokens, minimum| {
+        let terms = PayoutRequest { price: budget(tokens), ..PayoutRequest::new("march", minimum) };
+        let (payout, rows) = close_with(&mut network_at(level, 9, &members), terms);
+        (rows.len(), payout.below_minimum.points.0, payout.amount_text(&rows).unwrap())
+    };
+
+    assert_eq!(close_at(FeatureLevel::NEWEST, "4", 0), (4, 0, "4".into()));
+    assert_eq!(close_at(FeatureLevel::NEWEST, "3", 0), (2, 40, "3".into()), "the others share the whole budget");
+    assert_eq!(close_at(FeatureLevel::NEWEST, "1", 0), (0, 80, "0".into()));
+    assert_eq!(close_at(FeatureLevel::NEWEST, "1", 40), (2, 40, "1".into()), "points below the minimum have no share");
+    assert_eq!(close_at(FeatureLevel(14), "1", 0), (4, 0, "0".into()));
+}
+
+#[test]
+fn before_the_first_payout_points_wait_until_the_table_of_members_fills() {
+    for (rows_factor, expected) in [(9, [Some(20), Some(30)]), (1, [None, None])] {
+        let mut world = network(rows_factor, &[("A", ""), ("B", ""), ("C", ""), ("D", "")]);
+        world.apply(world.owner_request(node("A"), OwnerAction::Retire { reason: String::new() })).reply.unwrap();
+        leave(&mut world, "B");
+
+        rounds(&mut world, 24 * PAYOUT_WAIT_DAYS);
+        assert_eq!(["A", "B"].map(|name| earned(&world, name)), [Some(20), Some(30)]);
+        rounds(&mut world, 3);
+        assert_eq!(["A", "B"].map(|name| earned(&world, name)), expected);
+    }
+}
+
 #[test]
 fn points_that_are_worth_nothing_wait_until_the_table_of_members_fills() {
-    for (rows_factor, expected) in [(9, Some(30)), (1, None)] {
+    let cases = [(9, rate("0.00001"), Some(30)), (1, rate("0.00001"), None), (1, budget("1"), None)];
+    for (rows_factor, price, expected) in cases {
         let mut world = network(rows_factor, &[("A", "a"), ("B", "b"), ("C", "c")]);
         leave(&mut world, "A");
         rounds(&mut world, 2);
-        close_with(&mut world, PayoutRequest { price: rate("0.00001"), ..PayoutRequest::new("march", 0) });
+        close_with(&mut world, PayoutRequest { price, ..PayoutRequest::new("march", 0) });
 
         rounds(&mut world, 24 * (PAYOUT_WAIT_DAYS - 1));
         assert_eq!(earned(&world, "A"), Some(30));

@@ -130,7 +130,8 @@ fn past_month(name: &str, now_ms: u64) -> Option<String> {
     is_over.then_some(month)
 }
 
-/// Warnings about the rounding of a planned payout.
+/// Warnings about the rounding of a planned payout. Only rows that were planned before [`Feature::SafeDefaults`] can be
+/// worth 0.
 pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
     let Some(price) = &payout.price else { return warnings };
