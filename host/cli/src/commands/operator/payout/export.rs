@@ -66,9 +66,12 @@ pub struct Export {
     /// The decimals of the currency, which --rate and --budget need: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
     decimals: Option<u8>,
-    /// For safe: the contract of the token to pay in; the default is the chain's own coin
+    /// For safe: the contract of the token to pay in
     #[arg(long, value_name = "ADDRESS", value_parser = contract)]
     erc20: Option<PayoutAddress>,
+    /// For safe: pay in the chain's own coin, such as ether, instead of a token
+    #[arg(long, conflicts_with = "erc20")]
+    native: bool,
     /// For safe and merkle: leave out other kinds of address, and list them; their shares are not given to others
     #[arg(long)]
     ethereum_only: bool,
@@ -210,11 +213,14 @@ impl Export {
             return Err(Failure::usage("cumulative transfers would pay the earlier payouts again", hint));
         }
 
-        if self.erc20.is_some() && self.format != FileFormat::Safe {
-            return Err(Failure::usage(
-                "only a file for Safe names a token",
-                "add --format safe, or leave out --erc20",
-            ));
+        let names_currency = self.erc20.is_some() || self.native;
+        if names_currency && self.format != FileFormat::Safe {
+            let hint = "add --format safe, or leave out --erc20 and --native";
+            return Err(Failure::usage("only a file for Safe names a currency", hint));
+        }
+        if !names_currency && self.format == FileFormat::Safe {
+            let hint = "add --erc20 CONTRACT for a token, or --native for the chain's own coin, such as ether";
+            return Err(Failure::usage("a file for Safe must name its currency", hint));
         }
 
         if self.ethereum_only && !self.format.is_for_ethereum() {
@@ -263,7 +269,7 @@ impl Export {
     fn report_text(&self, report: &Report) -> String {
         let unit = match (self.format, &self.erc20) {
             (FileFormat::Safe, Some(contract)) => format!(" of the token {contract}"),
-            (FileFormat::Safe, None) => " of the chain's own coin; --erc20 names a token".into(),
+            (FileFormat::Safe, None) => " of the chain's own coin".into(),
             (FileFormat::Merkle, _) => format!(" with {}", pluralize(&report.decimals, "decimal", "decimals")),
             (FileFormat::Csv | FileFormat::Json, _) => String::new(),
         };

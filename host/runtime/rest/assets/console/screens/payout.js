@@ -41,7 +41,7 @@ function Content({ payout }) {
   const price = rate || budget ? "" : " --rate TOKENS --decimals N";
   const facts = {
     "One line per address": exportAs("csv"),
-    "For a Safe wallet": exportAs(`safe${price}`),
+    "For a Safe wallet": exportAs(`safe --erc20 CONTRACT${price}`),
     "As a Merkle tree": exportAs(`merkle${price}`),
     "Digest of the rows": code(payout.digest),
   };

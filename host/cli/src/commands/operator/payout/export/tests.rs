@@ -150,7 +150,7 @@ fn no_amount_rests_on_a_default() {
 
 #[test]
 fn a_rate_of_1_sends_one_token_for_each_point() {
-    let command = export("--format safe --rate 1 --decimals 0");
+    let command = export("--format safe --native --rate 1 --decimals 0");
     let Prices { decimals, each } = command.prices(&[payout()]).unwrap();
     let mut sheet = Sheet::new(decimals);
     sheet.add(&rows(&[(FIRST, 30)]), each[0].as_ref(), |_| false).unwrap();
@@ -159,8 +159,16 @@ fn a_rate_of_1_sends_one_token_for_each_point() {
 }
 
 #[test]
+fn a_file_for_safe_needs_exactly_one_currency() {
+    assert_eq!(export("--format safe").check_options().unwrap_err().message, "a file for Safe must name its currency");
+    assert_eq!(export("--format safe --native").check_options(), Ok(()));
+    assert_eq!(export(&format!("--format safe --erc20 {FIRST}")).check_options(), Ok(()));
+    assert!(try_export(&format!("--format safe --native --erc20 {FIRST}")).is_err());
+}
+
+#[test]
 fn options_that_would_pay_wrongly_are_refused() {
-    for options in ["--format safe --cumulative", &format!("--erc20 {FIRST}"), "--ethereum-only"] {
+    for options in ["--format safe --native --cumulative", &format!("--erc20 {FIRST}"), "--native", "--ethereum-only"] {
         assert!(export(options).check_options().unwrap_err().is_usage_error, "{options}");
     }
     for options in ["--erc20 USDC", &format!("--erc20 {}", SECOND.replace('A', "a")), "--earlier-budget a=1"] {
