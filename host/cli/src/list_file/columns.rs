@@ -139,6 +139,14 @@ impl Layout {
                 columns.push(FurtherColumn { column, key, values, is_nested, is_required });
             }
         }
+        let required: Vec<_> =
+            columns.iter().filter(|further| further.is_required).map(|further| further.key).collect();
+        if required.len() > LABELS {
+            let message =
+                format!("the list and the active policies need more than {LABELS} labels: {}", names(&required));
+            return Err(Failure::new(message, "choose among them with --labels COLUMN,COLUMN"));
+        }
+
         // The required columns come first, so that no usual one takes their place.
         columns.sort_by_key(|further| !further.is_required);
 

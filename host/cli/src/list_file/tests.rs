@@ -367,6 +367,9 @@ fn only_the_columns_that_somebody_chose_become_labels() {
     assert_eq!(later_labels("tier", header, row).unwrap(), "weight,tier,country,country_code,region,continent");
     assert_eq!(later_labels("admin,since", "admin,since", "ann@a.example,2027-01-31 00:00").unwrap(), "admin,since");
 
+    let nine = "a,b,c,d,e,f,g,h,i";
+    assert!(later_labels(nine, nine, row).unwrap_err().to_string().contains("more than 8 labels"));
+
     let text = "url,country,phone,active\nhttp://a.example,DE,123,yes\n";
     let notes = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap().notes;
     assert_eq!(notes, ["these columns are not published: `phone`; to add one, sync once with --labels country,COLUMN"]);

@@ -7,7 +7,9 @@
 use alloc::vec::Vec;
 
 use crate::base::limits::REMOVED_MEMBERS;
+use crate::members::admission::KeyStatus;
 use crate::members::{Absence, Hot, Member, QueueState, network};
+use crate::points::ledger::Wallet;
 use crate::points::payout::PayoutWait;
 use crate::policies::interface::Slot;
 use crate::round::Presence;
@@ -54,6 +56,11 @@ impl QueueRule {
     }
 }
 
+/// Whether the member must stay, because nothing else tells a sync which server was expelled.
+pub(super) fn is_expelled_server(member: &Member, wallet: Option<&Wallet>) -> bool {
+    member.is_listed() && matches!(wallet.and_then(|wallet| wallet.status.as_deref()), Some(KeyStatus::Expelled { .. }))
+}
+
 impl State {
     pub(crate) fn queue_rule(&self, round: RoundId) -> QueueRule {
         let settings = &self.meta.settings;
@@ -75,9 +82,12 @@ impl State {
         let mut forgotten = Vec::new();
         let mut served_bans = Vec::new();
 
+        let keeps_expelled_servers = self.has(Feature::SafeDefaults);
+
         for (node, member) in self.members.iter_mut() {
             // Members with points write more rows, so the rest of them waits for the next settlements.
             if rule.forgets(member, confirmed_ms)
+                && !(keeps_expelled_servers && is_expelled_server(member, self.wallets.get(node)))
                 && (member.hot.earned == Points::ZERO || forgotten.len() < REMOVED_MEMBERS)
             {
                 forgotten.push(*node);

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::members::Member;
+use crate::members::queue::is_expelled_server;
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, Feature, NodeId, Points, Rejection, Reply, RoundId, Standing, State};
 
@@ -23,6 +24,10 @@ impl State {
         let settled = self.meta.settled;
         if member.is_on_list() {
             return Some("it is on a list: take its row out, and sync the list first".into());
+        }
+        let wallet = self.numbers.get(&member.profile.number).and_then(|node| self.wallets.get(node));
+        if self.has(Feature::SafeDefaults) && is_expelled_server(member, wallet) {
+            return Some("it is expelled, and its server could return under another id: admit it first".into());
         }
         // Its id could otherwise be listed again at once, and get another owner.
         if member.is_claimed() && member.retirement().is_none() && !self.stays_only_for_points(member) {

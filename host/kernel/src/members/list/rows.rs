@@ -134,10 +134,12 @@ impl fmt::Display for Skip {
             Self::TakenOver => f.write_str("a follower has taken this node over, so the list no longer changes it"),
             Self::IdInUse => f.write_str("a former node with this id waits for a payout; give the row another id"),
             Self::BannedServer => f.write_str(
-                "a node with this host and port is banned or expelled; keep its id and URL, or remove the row",
+                "a node with this host and port is banned or expelled; wait until its ban ends, or end it with `pingward bans lift` \
+                 or `pingward nodes admit`",
             ),
             Self::MovesBanned => f.write_str(
-                "the node with this id is banned or expelled, so it keeps its server; give the new URL another id",
+                "the node with this id is banned or expelled; if it has moved, wait until its ban ends, or end it with \
+                 `pingward bans lift` or `pingward nodes admit`; if this is another server, give it another id",
             ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),

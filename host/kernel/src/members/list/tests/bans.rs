@@ -135,3 +135,28 @@ fn a_ban_leaves_other_services_alone_and_blocks_its_server_only_while_it_lasts()
     world.check_listed(8, "");
     assert_eq!(world.sync(&["new http://a.org"]).skipped, []);
 }
+
+#[test]
+fn an_expelled_server_is_not_forgotten_from_level_15_on() {
+    for (level, skipped) in [(FeatureLevel(14), vec![]), (FeatureLevel::NEWEST, vec![(0, Skip::BannedServer)])] {
+        let mut world = World::with_checks_at(level, "enforce", "");
+        world.sync_letters("ab");
+        world.operate("", Operation::Expel(key("a"))).reply.unwrap();
+        world.sync_letters("b");
+
+        world.change_meta(|meta| (meta.settings.forget_days, meta.settings.interval_ms) = (1, 3_600_000));
+        world.check_listed(30, "");
+        assert_eq!(world.sync(&["new http://a.org", "b http://b.org"]).skipped, skipped);
+    }
+}
+
+#[test]
+fn an_operator_cannot_remove_an_expelled_server() {
+    let mut world = World::with_list("enforce", "ab");
+    world.operate("", Operation::Expel(key("a"))).reply.unwrap();
+    world.sync_letters("b");
+    world.check_listed(30, "");
+
+    let refusal = world.operate("", Operation::RemoveMember(key("a"))).reply.unwrap_err();
+    assert!(format!("{refusal:?}").contains("admit it first"), "{refusal:?}");
+}
