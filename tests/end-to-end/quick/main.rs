@@ -32,6 +32,7 @@ mod fees;
 mod followers;
 mod formats;
 mod guard;
+mod health_output;
 mod history_reach;
 mod hook_test;
 mod http_clients;

@@ -332,7 +332,8 @@ fn start_after_a_failing_health_command(tab: &mut Tab, follower: &Site) -> Proce
     let process = follower.start();
     tab.open(&follower.api, "");
     tab.see(".notice:has(q)", "answers no pings");
-    tab.see(".notice q", MARKUP);
+    tab.see(".notice q", "exited with code 1");
+    tab.wait_for("!document.body.textContent.includes('bold')");
     std::fs::write(healthy, "").unwrap();
     process
 }

@@ -30,13 +30,18 @@ impl Health {
         matches!(self, Self::Passing { .. })
     }
 
-    /// Why the follower answers no pings; `None` if it answers.
+    /// Why the follower answers no pings, in words that anybody may read; `None` if it answers.
     pub fn problem(&self) -> Option<String> {
         match self {
             Self::Pending => Some("the health command has not ended yet".into()),
             Self::Passing { .. } => None,
-            Self::Failing(failure) => Some(failure.to_string()),
+            Self::Failing(failure) => Some(failure.public_text()),
         }
+    }
+
+    /// Like [`Self::problem`], with what the command printed. Only the node's owner may read it.
+    pub fn problem_for_owner(&self) -> Option<String> {
+        if let Self::Failing(failure) = self { Some(failure.to_string()) } else { self.problem() }
     }
 }
 

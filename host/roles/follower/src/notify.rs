@@ -175,7 +175,7 @@ impl ServiceAlerts {
 
 /// No super knows that the health command fails, so this adds it to a policy's reason.
 fn with_health(reason: &str, view: &FollowerView) -> String {
-    match view.health.as_ref().and_then(Health::problem) {
+    match view.health.as_ref().and_then(Health::problem_for_owner) {
         Some(problem) if reason.is_empty() => problem,
         Some(problem) => format!("{reason}; {problem}"),
         None => reason.into(),
@@ -269,7 +269,7 @@ fn offline_cause(view: &FollowerView) -> String {
     let refused = view.refused.as_ref().filter(|refused| !matches!(refused.refusal, HelloRejection::Banned { .. }));
     let refused = refused.map(|refused| &refused.explanation);
     let refused = refused.map(|explanation| format!("{}; {}", explanation.what, explanation.remedy));
-    let unhealthy = || view.health.as_ref().and_then(Health::problem);
+    let unhealthy = || view.health.as_ref().and_then(Health::problem_for_owner);
     refused.or_else(|| view.failed.clone()).or_else(unhealthy).unwrap_or_else(|| "no super answers".into())
 }
 

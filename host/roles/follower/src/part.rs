@@ -22,6 +22,7 @@ use tokio::sync::watch;
 
 use crate::announced_policies::KnownPolicies;
 use crate::checks;
+use crate::health::Health;
 use crate::metrics::FollowerMetrics;
 use crate::role::{FollowerView, RejectionInfo};
 
@@ -130,7 +131,7 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
         clock_off_ms: follower.clock_off_ms,
         service: follower.service.as_ref().map(ServiceView::from),
         checks: last_status.and_then(|last| Some(MemberChecks::own(last.status.round, last.checks.as_ref()?))),
-        health: follower.health.as_ref().map(HealthView::from),
+        health: follower.health.as_ref().map(|health| health_view(health, addresses)),
         super_url: follower.super_url().map(Into::into),
         last_incident: follower.last_incident.clone(),
         maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
@@ -142,6 +143,14 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
         round: last_status.map(|last| last.status.round.0),
         own: Some(status),
         ..common
+    }
+}
+
+/// On a follower, only its owner's token shows addresses, so the same readers get the command's output.
+fn health_view(health: &Health, addresses: Addresses) -> HealthView {
+    match addresses {
+        Addresses::Shown => HealthView { why: health.problem_for_owner(), ..health.into() },
+        Addresses::Hidden => health.into(),
     }
 }
 

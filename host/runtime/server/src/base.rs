@@ -161,7 +161,8 @@ impl Base {
             metrics: Arc::clone(&self.metrics),
             events,
             public_reads: self.config.public_reads,
-            public_addresses: self.config.public_addresses,
+            // Only a super has this key. On a follower, it would also publish what the health command prints.
+            public_addresses: self.config.public_addresses && self.config.role == Role::Super,
             part,
         })
     }

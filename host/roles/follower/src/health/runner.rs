@@ -40,6 +40,15 @@ pub enum HealthFailure {
 }
 
 impl HealthFailure {
+    /// The failure in words that anybody may read. The command's output can contain a password, and its path a user's name.
+    pub(crate) fn public_text(&self) -> String {
+        match self {
+            Self::CannotRun(_) => "the health command cannot run".into(),
+            Self::Ended { status, .. } => Self::Ended { status: *status, last_line: String::new() }.to_string(),
+            Self::TimedOut { .. } => self.to_string(),
+        }
+    }
+
     /// Whether this is the same failure. The command's output may contain a time or a count that changes with each run.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
         let without_digits = |line: &str| line.replace(|c: char| c.is_ascii_digit(), "");
@@ -223,6 +232,7 @@ mod tests {
         let missing = CommandLine::new(&["./missing".into(), "SECRET".into()], Path::new("")).unwrap();
         let why = HealthRunner::new(missing, LONG).run().await.unwrap_err().to_string();
         assert!(why.starts_with("the health command cannot run: ./missing: No such file"), "{why}");
+        assert_eq!(HealthFailure::CannotRun(why).public_text(), "the health command cannot run");
     }
 
     #[tokio::test]
