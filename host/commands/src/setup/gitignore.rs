@@ -1,9 +1,7 @@
 //! The `.gitignore` of a node's folder, with which `git add -A` takes no key, token or data.
 //!
-//! People give tokens and backups any name. So the rules ignore all files of the folder itself, and name the few
-//! exceptions. Its subfolders may be policy projects or other nodes, so there the rules go by the names of files.
-//!
-//! Invariant: no line of an existing file is changed or removed.
+//! Invariant: Git takes no file that it ignored before. So lines are only added, and none is an exception (`!`), which
+//! would override the files of parent folders.
 
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
@@ -13,26 +11,23 @@ use config::Config;
 use local::files;
 
 const MAX_BYTES: u64 = 1 << 20;
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-const HEADING: &str = "# pingward: keep keys, tokens and data out of Git.";
-/// Git follows the last rule that matches. These come first, so that their exceptions override no rule of the user.
+/// The names that the manual and people give to such files. Subfolders may be projects with a file such as `token.rs`.
 const GENERAL_RULES: &str = "\
-# To commit another file of this folder, add a line such as !/README.md at the end.
-/*
-!/*/
-!/.gitignore
-!/node.toml
-!/*.wasm
+# pingward: keep keys, tokens and data out of Git.
 *.key
 *.key.*
 *.pem
 *.token
 *.secret
+*.netrc
 *.backup
 *.backup.*
 *.redb
-";
+/*token*
+/*invitation*
+/*backup*
+/*.new";
 
 /// Adds the rules that the file beside a config lacks. `config_text` is the content of that config's file.
 pub fn write(config: &Config, config_text: &str) -> io::Result<()> {
@@ -42,7 +37,8 @@ pub fn write(config: &Config, config_text: &str) -> io::Result<()> {
         read => read?,
     };
 
-    let mut rules = path_rules(config)?;
+    let mut rules: Vec<_> = GENERAL_RULES.lines().map(String::from).collect();
+    rules.extend(path_rules(config)?);
     if config::template::may_have_secret(config_text) {
         rules.push("/node.toml".into());
     }
@@ -84,14 +80,8 @@ fn path_rules(config: &Config) -> io::Result<Vec<String>> {
 fn with_rules(old: &[u8], rules: &[String]) -> Vec<u8> {
     let text = String::from_utf8_lossy(old);
     let mut new = old.to_vec();
-    if !text.contains(HEADING) {
-        // Git skips the mark only at the start of the file.
-        let own_rules = old.strip_prefix(BYTE_ORDER_MARK).unwrap_or(old);
-        new = [format!("{HEADING}\n{GENERAL_RULES}\n").as_bytes(), own_rules].concat();
-    }
-
     for rule in rules.iter().filter(|rule| !text.lines().any(|line| line == *rule)) {
-        if !new.ends_with(b"\n") {
+        if !new.is_empty() && !new.ends_with(b"\n") {
             new.push(b'\n');
         }
         new.extend(format!("{rule}\n").bytes());

@@ -93,13 +93,22 @@ fn git_takes_the_config_and_policies_but_no_key_token_or_data() {
     run_ok(folder, &["init", "--dir", "follower-1", "--set", "node.data_dir=a/[state]", "--set", "node.key_file=a/id"]);
 
     create(folder, "node.key.cluster owner.key token token.txt dana.token alice.new check.secret lab.backup key.pem");
-    create(folder, "data/admin.token data/known.json data.old/data/known.json keys/pod.key backups/1.backup");
+    create(folder, "data/admin.token data/known.json data.old/data/known.json keys/pod.key backups/monday mail.netrc");
     create(folder, "follower-1/invitation follower-1/a/[state]/known.json follower-1/a/[state].old/known.json");
-    create(folder, "ban.wasm policies/pay.wasm rule/src/lib.rs");
+    create(folder, "ban.wasm policies/pay.wasm rule/src/token.rs");
 
     let expected = ".gitignore ban.wasm follower-1/.gitignore follower-1/node.toml node.toml policies/pay.wasm \
-                    rule/src/lib.rs";
+                    rule/src/token.rs";
     assert_eq!(added_by_git(folder).join(" "), expected);
+}
+
+#[test]
+fn what_a_parent_folder_ignores_stays_ignored() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join(".gitignore"), "node.toml\nprivate/\n*.wasm\n").unwrap();
+    run_ok(folder.path(), &["init", "--role", "super", "--dir", "super-1"]);
+    create(folder.path(), "super-1/private/dana super-1/ban.wasm");
+    assert_eq!(added_by_git(folder.path()), [".gitignore", "super-1/.gitignore"]);
 }
 
 #[test]
@@ -118,13 +127,13 @@ fn an_existing_gitignore_keeps_its_rules() {
     let token = site.run_ok(&["token", "create", "follower"]);
     let folder = &folder.path().join("mine");
     create(folder, "README.md draft.wasm notes/a.txt");
-    let own_rules = "*.wasm\r\n!README.md\n/notes";
+    let own_rules = "*.wasm\r\n/notes";
     fs::write(folder.join(".gitignore"), format!("\u{feff}{own_rules}")).unwrap();
 
     let join = ["join", token.trim(), "--no-run"];
     run_ok(folder, &join);
     let written = fs::read_to_string(folder.join(".gitignore")).unwrap();
-    assert!(written.contains(&format!("\n{own_rules}\n")), "{written}");
+    assert!(written.starts_with(&format!("\u{feff}{own_rules}\n")), "{written}");
     assert_eq!(added_by_git(folder), [".gitignore", "README.md", "node.toml"]);
 
     run_ok(folder, &join);
@@ -132,5 +141,5 @@ fn an_existing_gitignore_keeps_its_rules() {
 
     fs::remove_file(folder.join(".gitignore")).unwrap();
     run_ok(folder, &join);
-    assert_eq!(added_by_git(folder), [".gitignore", "draft.wasm", "node.toml", "notes/a.txt"]);
+    assert_eq!(added_by_git(folder), [".gitignore", "README.md", "draft.wasm", "node.toml", "notes/a.txt"]);
 }
