@@ -120,6 +120,8 @@ fn a_config_file_stores_no_new_credential_and_an_active_one_stops_no_start() {
     site.add_config(&section(SECRET));
     let (_, error) = run_err(&site.folder, &["run"]);
     assert!(error.contains("`x-api-key` seems to contain a credential") && !error.contains(SECRET), "{error}");
+    let warning = String::from_utf8(run(&site.folder, &["config", "check"]).stderr).unwrap();
+    assert!(warning.contains("`x-api-key` seems to contain a credential") && !warning.contains(SECRET), "{warning}");
 
     site.write_config(&without_check);
     let process = site.start();

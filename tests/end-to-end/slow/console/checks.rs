@@ -76,6 +76,40 @@ fn a_new_cluster_gets_an_enforced_check_by_clicks() {
     tab.assert_no_problems(&[]);
 }
 
+#[test]
+fn a_secret_is_refused_until_the_operator_declares_it_public() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    tab.open(&site.api, "policies/check");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+
+    tab.click(".steps button", "Choose…");
+    tab.click("dialog button", "Edit as JSON");
+    tab.fill("dialog textarea", r#"{"headers":{"x-api-key":"demo"}}"#);
+    tab.click("dialog button", "Preview");
+    tab.see("dialog", "seems to contain a credential");
+    tab.choose("[name=declare_public]", "true");
+    tab.click("dialog button", "Preview");
+    tab.click("dialog button", "Stage");
+    tab.see("dialog", "is staged");
+    tab.close_dialog();
+
+    tab.open(&site.api, "invitations");
+    for (declaration, answer) in [("", "seems to contain a key"), ("true", "Copy it now")] {
+        tab.click("button", "Invite…");
+        tab.fill("[name=endpoint]", "127.0.0.1:80/0123456789abcdef0123456789abcdef");
+        tab.choose("[name=declare_public]", declaration);
+        tab.click("dialog button", "Preview");
+        tab.fill("[name=reason]", "a new mirror");
+        tab.press("Enter", "\r");
+        tab.see("dialog", answer);
+        tab.open(&site.api, "");
+        tab.open(&site.api, "invitations");
+    }
+}
+
 pub fn a_broken_service_is_shown_everywhere(tab: &mut Tab, api: &str, demo: &mut Process) {
     tab.open(api, "");
     tab.see(".stat", "checks: enforce");

@@ -8,10 +8,13 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
-use commands::text::{pairs, sentences};
+use commands::text::{note, pairs, sentences};
 use config::{Component, PolicySource};
 use kernel::Settings;
+use kernel::checks::exchange::{self, Request, Seed};
+use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::interface::Slot;
+use net::cluster_time::system_time_ms;
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 
 use super::fault::explain_fault;
@@ -144,8 +147,20 @@ pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Set
         Component::File(file) => read_component(file)?,
         Component::Builtin(name) => read_component(Path::new(&format!("builtin:{name}")))?,
     };
-    let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits());
-    admitted
-        .map(|_| ())
-        .map_err(|findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings))
+    let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits()).map_err(
+        |findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings),
+    )?;
+
+    // Only the cluster knows whether the header was declared public, so this is no error.
+    if slot == Slot::Check
+        && let Ok(requests) =
+            exchange::prepare(&admitted.policy, &source.config, system_time_ms(), &[Seed::default()]).result
+        && let Some((name, _)) = requests.iter().flat_map(Request::credentials).next()
+    {
+        note(&format!(
+            "warning: the check's header `{name}` seems to contain a credential, so supers refuse it unless it was staged \
+             with --declare-public; write {PLACEHOLDER} in its place"
+        ));
+    }
+    Ok(())
 }

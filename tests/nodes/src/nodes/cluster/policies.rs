@@ -23,8 +23,9 @@ impl TestCluster {
     async fn stage_component(&self, at: usize, component: &[u8], config: &str) -> Digest {
         let context = self.supers[at].node().context().clone();
         let policies = &context.part::<SuperPart>().unwrap().policies;
-        let stage =
-            async || policies.stage_candidate(Slot::Ban, component.into(), config, AuthMethod::Socket, None).await;
+        let stage = async || {
+            policies.stage_candidate(Slot::Ban, component.into(), config, false, AuthMethod::Socket, None).await
+        };
         repeat(stage).await.unwrap().unwrap().policy
     }
 
