@@ -5,6 +5,7 @@ use api::view::RetirementView;
 use clap::Args;
 use kernel::Feature;
 use kernel::base::plain;
+use kernel::points::address::PayoutAddress;
 
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
@@ -74,6 +75,7 @@ fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: bool)
     };
 
     match account {
+        Some((_, Some(PayoutAddress::HIDDEN))) => "Its earned points wait for the next payout to its address.".into(),
         Some((_, Some(address))) => format!("Its earned points wait for the next payout to {}.", plain::line(address)),
         Some((Some(earned), None)) => format!("It has no payout address, so its earned points ({earned}) {fate}"),
         Some((None, None)) | None => format!("Without a payout address, its earned points {fate}"),
