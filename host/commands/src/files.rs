@@ -4,6 +4,7 @@
 
 mod arguments;
 mod destination;
+mod own_file;
 
 use std::fs::File;
 use std::io::{self, Cursor, ErrorKind, Read};
@@ -15,6 +16,7 @@ pub(crate) use arguments::check_paths;
 use config::input::{self, Limited, TextPieces};
 use config::paths::FORBIDDEN_HINT;
 pub use destination::{Destination, Existing, Prepared, write_failure};
+pub use own_file::OwnFile;
 
 use crate::failure::Failure;
 

@@ -8,7 +8,7 @@ pub(crate) mod test_message;
 mod webhook;
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,6 +36,18 @@ impl Hook {
         webhook.into_iter().chain(CommandHook::new(&config.command, &config.folder).map(Self::Command)).collect()
     }
 
+    const fn kind(&self) -> &'static str {
+        match self {
+            Self::Webhook(_) => "webhook",
+            Self::Command(_) => "command",
+        }
+    }
+
+    /// The file of its undelivered notifications. `state` is the file of the sender.
+    pub(crate) fn queue_file(&self, state: &Path) -> PathBuf {
+        state.with_extension(format!("{}.json", self.kind()))
+    }
+
     /// Makes one attempt to deliver a message.
     pub async fn deliver(&self, message: &Message) -> Result<(), DeliveryError> {
         let attempt = match self {
@@ -61,9 +73,8 @@ impl fmt::Display for Hook {
 pub fn start(config: &NotifyConfig, state: Option<&Path>) -> Notifier {
     let mut notifier = Notifier::new(config);
     for hook in Hook::all(config).into_iter().map(Arc::new) {
-        let kind = if matches!(*hook, Hook::Webhook(_)) { "webhook" } else { "command" };
-        let file = state.map(|file| file.with_extension(format!("{kind}.json")));
-        notifier.add_hook(kind, hook.to_string(), file, move |message| {
+        let file = state.map(|state| hook.queue_file(state));
+        notifier.add_hook(hook.kind(), hook.to_string(), file, move |message| {
             let hook = Arc::clone(&hook);
             async move { hook.deliver(&message).await }
         });

@@ -12,18 +12,21 @@ use config::paths::FORBIDDEN_HINT;
 use local::files::{PRIVATE, create_draft, follow_links, move_new, move_over, write_draft};
 use serde_json::Value;
 
-use super::is_standard;
+use super::{OwnFile, is_standard};
 use crate::client::ApiClient;
 use crate::failure::Failure;
 use crate::options::output::OutputOptions;
 use crate::text::{print_bytes, standard_output, write_note};
 
 /// What happens to a file that exists already.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum Existing {
     Keep,
     /// The command has the option `--force`, with this value.
     ReplaceIf(bool),
+    /// Replaces only an earlier output, or a blank file.
+    ReplaceOwn(OwnFile),
+    /// Only for a file whose content the caller checks itself.
     Replace,
 }
 
@@ -72,6 +75,10 @@ impl Destination {
             return Err(failure.at(path.display().to_string()));
         }
 
+        if let Existing::ReplaceOwn(own) = existing {
+            own.check(path)?;
+        }
+
         let destination = at(file()?);
         if destination.replaces() {
             Ok(destination)
@@ -118,7 +125,7 @@ impl Destination {
     }
 
     const fn replaces(&self) -> bool {
-        matches!(self.existing, Existing::Replace | Existing::ReplaceIf(true))
+        matches!(self.existing, Existing::Replace | Existing::ReplaceOwn(_) | Existing::ReplaceIf(true))
     }
 
     /// Fails if the folder takes no file, so that a wrong folder costs no long work.
@@ -203,7 +210,7 @@ impl Destination {
 
         let hint = match self.existing {
             Existing::ReplaceIf(_) => "name another file, or replace it with --force",
-            Existing::Keep | Existing::Replace => "delete it, or name another file",
+            Existing::Keep | Existing::Replace | Existing::ReplaceOwn(_) => "delete it, or name another file",
         };
         Failure::new("the file exists already", hint).at(self.path.display().to_string())
     }

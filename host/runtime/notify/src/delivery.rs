@@ -19,6 +19,7 @@ use std::time::Duration;
 use config::NotifyConfig;
 pub use message::{Dropped, MAIL_BYTES, Message, TEXT_BYTES};
 use queue::Queue;
+pub use queue::is_queue_file;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 

@@ -10,6 +10,8 @@ const HEADER_PIXELS: usize = 56;
 const SMALLEST_PART: f64 = 0.000_1;
 /// Drawing is recursive, and a profile can come from another machine.
 const MAX_DEPTH: usize = 512;
+/// Begins the fourth line of every graph.
+const LEGEND: &str = r#"<text x="6" y="42">A bar's width is its cost"#;
 
 /// A function at one place of the call tree, with the cost of everything that it calls.
 #[derive(Default)]
@@ -44,7 +46,7 @@ pub fn flame_graph(profile: &Profile, measure: Measure, title: &str) -> String {
         r#"<svg xmlns="http://www.w3.org/2000/svg" width="100%" height="{height}" font-family="sans-serif" font-size="12">
 <rect width="100%" height="100%" fill="white"/>
 <text x="6" y="22" font-size="16">{title}</text>
-<text x="6" y="42">A bar's width is its cost, including the functions below it. Click a bar to zoom, and "all" to go back. Press / to search. <tspan id="found"/></text>
+{LEGEND}, including the functions below it. Click a bar to zoom, and "all" to go back. Press / to search. <tspan id="found"/></text>
 {bars}<script><![CDATA[
 {script}]]></script>
 </svg>
@@ -54,6 +56,11 @@ pub fn flame_graph(profile: &Profile, measure: Measure, title: &str) -> String {
         bars = drawing.bars,
         script = include_str!("flame_graph.js"),
     )
+}
+
+/// Whether [`flame_graph`] has drawn this.
+pub fn is_flame_graph(content: &[u8]) -> bool {
+    content.split(|byte| *byte == b'\n').nth(3).is_some_and(|line| line.starts_with(LEGEND.as_bytes()))
 }
 
 impl Drawing {

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use allocator::Allocator;
-pub use flame_graph::flame_graph;
+pub use flame_graph::{flame_graph, is_flame_graph};
 pub use sampling::{IS_SUPPORTED, Recording};
 
 /// What a recording samples.

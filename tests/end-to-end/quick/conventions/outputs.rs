@@ -4,10 +4,12 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 use clap::Arg;
-use cluster::kit::{Process, Site, repeat_during_elections, start_followers, start_super, until, wait_for_rounds};
+use cluster::kit::{
+    Process, Site, repeat_during_elections, repository_file, start_followers, start_super, until, wait_for_rounds,
+};
 
 use super::files::{ENDLESS, copy_of, paths, says_missing, without_privileges};
 use super::{Leaf, assert_none, errors, leaves, process, write_inputs};
@@ -27,8 +29,12 @@ const OUTPUTS: [&str; 11] = [
     "profile cpu --for=1s --out-file=@",
 ];
 
-/// It needs a compiler to get as far as its output.
-const LEFT_OUT: &str = "policy build";
+/// Lines that do not get as far as an end in [`Lab`]: one runs until it is stopped, and one needs a compiler.
+const WATCH: &str = "notify watch f-1 --state=@ -- true";
+const BUILD: &str = "policy build . --out-file=@";
+
+/// The commands that replace their earlier output without `--force`.
+const REPLACING: [&str; 3] = ["policy backtest ", "pool watch ", "profile "];
 
 /// A super with checks, the follower `f-1`, which has earned points, and the payout `january`.
 struct Lab {
@@ -76,7 +82,10 @@ fn words(line: &str, path: &str) -> Vec<String> {
 
 fn has_line(leaf: &Leaf, argument: &Arg) -> bool {
     let word = argument.get_long().map_or_else(|| " @".into(), |long| format!(" --{long}=@"));
-    OUTPUTS.iter().any(|line| line.starts_with(&format!("{} ", leaf.name)) && line.contains(&word))
+    OUTPUTS
+        .iter()
+        .chain(&[WATCH, BUILD])
+        .any(|line| line.starts_with(&format!("{} ", leaf.name)) && line.contains(&word))
 }
 
 #[test]
@@ -86,14 +95,16 @@ fn every_output_has_a_line() {
     let mut findings = Vec::new();
 
     for (leaf, argument) in paths(&leaves) {
-        if has_line(leaf, argument) || leaf.name == LEFT_OUT || ENDLESS.contains(&leaf.name.as_str()) {
+        if has_line(leaf, argument) {
             continue;
         }
 
         // The name gives an output away even if its command fails with the usual samples.
-        let is_named_so = matches!(argument.get_long(), Some("csv" | "html" | "out-file" | "sign-only"));
+        let is_named_so = matches!(argument.get_long(), Some("csv" | "html" | "out-file" | "sign-only" | "state"));
         let folder = copy_of(lab.inputs.path());
-        lab.run(folder.path(), &leaf.line(Some((argument, "new"))));
+        if !BUILD.starts_with(&format!("{} ", leaf.name)) && !ENDLESS.contains(&leaf.name.as_str()) {
+            lab.run(folder.path(), &leaf.line(Some((argument, "new"))));
+        }
         if is_named_so || folder.path().join("new").is_file() {
             findings.push(format!("{} {argument} needs a line in `OUTPUTS`", leaf.name));
         }
@@ -141,10 +152,20 @@ fn check_output(lab: &Lab, line: &str) -> Vec<String> {
     let output = run("-");
     expect(!at("-").exists(), "take no dash for a file", &output);
 
-    fs::write(at("previous.svg"), "valuable").unwrap();
-    let output = lab.run(folder.path(), &words(&line.replace(" --force", ""), "previous.svg"));
-    let is_kept = fs::read(at("previous.svg")).unwrap() == b"valuable";
-    expect(output.status.success() != is_kept, "either replace a file, or fail and keep it", &output);
+    fs::write(at("foreign.svg"), "valuable").unwrap();
+    let output = lab.run(folder.path(), &words(&line.replace(" --force", ""), "foreign.svg"));
+    let is_kept = fs::read(at("foreign.svg")).unwrap() == b"valuable";
+    expect(!output.status.success() && is_kept, "refuse a file that it did not write", &output);
+
+    if REPLACING.iter().any(|command| line.starts_with(command)) {
+        let output = run("new.svg");
+        expect(output.status.success(), "replace its own file", &output);
+
+        fs::write(at("empty.svg"), "").unwrap();
+        let output = run("empty.svg");
+        let is_filled = !fs::read(at("empty.svg")).unwrap().is_empty();
+        expect(output.status.success() && is_filled, "replace an empty file", &output);
+    }
 
     fs::create_dir(at("closed")).unwrap();
     fs::set_permissions(at("closed"), Permissions::from_mode(0o000)).unwrap();
@@ -162,4 +183,45 @@ fn every_output_replaces_only_a_file_and_creates_no_folder() {
     let lab = Lab::start();
     let findings: Vec<String> = OUTPUTS.iter().flat_map(|line| check_output(&lab, line)).collect();
     assert_none(&findings);
+}
+
+/// The outputs that [`check_output`] cannot reach, and the files that commands write beside the named one.
+#[test]
+fn other_outputs_replace_only_their_own_files() {
+    let lab = Lab::start();
+    let folder = copy_of(lab.inputs.path());
+    let at = |name: &str| folder.path().join(name);
+    let start = |line: &str, path: &str| {
+        Process::spawn(line, folder.path(), &mut lab.command(folder.path(), &words(line, path)), Stdio::piped())
+    };
+
+    for (line, path, file) in [
+        (WATCH, "a.json", "a.json"),
+        (WATCH, "b.json", "b.command.json"),
+        (BUILD, "c.wasm", "c.wasm"),
+        ("profile heap --for=1s --out-file=@", "d", "d.pprof"),
+        ("profile heap --for=1s --out-file=@", "e", "e-allocated.svg"),
+    ] {
+        fs::write(at(file), r#"{"valuable":1}"#).unwrap();
+        let mut process = start(line, path);
+        process.wait_for_line("the refusal", |line| line.contains("the file exists, and is not"));
+        assert_eq!(process.wait_for_exit().code(), Some(1), "{line}");
+        assert_eq!(fs::read_to_string(at(file)).unwrap(), r#"{"valuable":1}"#, "{line}");
+    }
+
+    rustix::fs::mkfifoat(rustix::fs::CWD, at("pipe"), 0o600.into()).unwrap();
+    assert_eq!(start(WATCH, "pipe").wait_for_exit().code(), Some(2));
+
+    // The build gets as far as its folder, which has no policy.
+    fs::copy(repository_file("tests/support/misbehave/misbehave.wasm"), at("old.wasm")).unwrap();
+    assert!(errors(&lab.run(folder.path(), &words(BUILD, "old.wasm"))).contains("building ."));
+
+    std::os::unix::fs::symlink("state.json", at("link.json")).unwrap();
+    fs::write(at("link.command.json"), "[]").unwrap();
+    for content in ["", r#"{"keys":{},"nodes":{},"has_outage_alert":false}"#] {
+        fs::write(at("state.json"), content).unwrap();
+        let _watcher = start(WATCH, "link.json");
+        until("the state", || fs::read_to_string(at("state.json")).unwrap().contains("f-1").then_some(()));
+        assert!(at("link.json").is_symlink());
+    }
 }

@@ -124,7 +124,7 @@ impl Backtest {
 
     fn write_html(&self, file: &Path, results: &dyn Results) -> Result<(), Failure> {
         let page = html::page(&results.document(self.limit.unwrap_or(100)));
-        Destination::find(file, Existing::Replace)?.write(page.as_bytes())?;
+        Destination::find(file, Existing::ReplaceOwn(html::REPORT))?.write(page.as_bytes())?;
         note(&format!("wrote {}", file.display()));
         Ok(())
     }
@@ -266,11 +266,5 @@ fn note_missing_checks(policies: &[Option<Candidate>], unchecked_rounds: u64, ad
 
 /// Checks before the long work that the report can be written, and that it replaces only an earlier report.
 fn check_report_file(file: &Path) -> Result<(), Failure> {
-    let destination = Destination::find(file, Existing::Replace)?;
-    if destination.is_file() && file.exists() && !html::is_report(file) {
-        let failure =
-            Failure::new("the file exists, and is not the report of a backtest", "name another file in --html");
-        return Err(failure.at(file.display().to_string()));
-    }
-    destination.check_writable()
+    Destination::find(file, Existing::ReplaceOwn(html::REPORT))?.check_writable()
 }

@@ -5,9 +5,13 @@ use std::path::{Path, PathBuf};
 use authoring::{BuildError, BuildOptions, BuiltComponent, Language};
 use clap::Args;
 use commands::failure::Failure;
-use commands::files::{Destination, Existing};
+use commands::files::{Destination, Existing, OwnFile};
 use commands::options::output::OutputOptions;
 use commands::text::{field, note, pairs};
+
+/// Every WebAssembly component begins with these bytes.
+const PREAMBLE: &[u8] = b"\0asm\x0d\0\x01\0";
+const COMPONENT: OwnFile = OwnFile { name: "a component", matches: |content| content.starts_with(PREAMBLE) };
 
 /// Compile a policy into a component
 ///
@@ -41,7 +45,8 @@ pub struct Build {
 impl Build {
     pub fn run(self) -> Result<(), Failure> {
         // The build renames its result, so that a node that watches the file never reads a part of it.
-        let destination = self.out.as_deref().map(|out| Destination::find(out, Existing::Replace)).transpose()?;
+        let destination =
+            self.out.as_deref().map(|out| Destination::find(out, Existing::ReplaceOwn(COMPONENT))).transpose()?;
         let no_file =
             || Failure::usage("a component cannot be written to a pipe or a device", "name a file in --out-file");
         let out = destination.as_ref().map(|destination| destination.file().ok_or_else(no_file)).transpose()?;

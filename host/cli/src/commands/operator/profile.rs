@@ -6,17 +6,19 @@ use api::view::Status;
 use clap::{Args, ValueEnum};
 use commands::client::{ApiClient, printable};
 use commands::failure::Failure;
-use commands::files::{Destination, Existing};
+use commands::files::{Destination, Existing, OwnFile};
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::seconds;
 use commands::text::{field, format_duration, note};
-use profile::{Measure, flame_graph, pprof};
+use profile::{Measure, flame_graph, is_flame_graph, pprof};
 use rest::profiling::MAX_PROFILE_SECONDS;
 use serde_json::{Value, json};
 
 /// Above the size of a profile that has reached all limits of the sampler.
 const MAX_PROFILE_BYTES: usize = 64 << 20;
 const SHOWN_FUNCTIONS: usize = 10;
+const PPROF: OwnFile = OwnFile { name: "a profile", matches: |content| pprof::decode(content).is_some() };
+const GRAPH: OwnFile = OwnFile { name: "a flame graph", matches: is_flame_graph };
 
 /// Record where a running node uses processor time or memory
 ///
@@ -53,22 +55,25 @@ fn recording_seconds(text: &str) -> Result<u64, String> {
 
 impl Profile {
     pub async fn run(self) -> Result<(), Failure> {
-        let kind = match self.kind {
-            Kind::Cpu => "cpu",
-            Kind::Heap => "heap",
+        let (kind, expected) = match self.kind {
+            Kind::Cpu => ("cpu", [Measure::Cpu].as_slice()),
+            Kind::Heap => ("heap", [Measure::Allocated, Measure::Retained].as_slice()),
         };
         let name =
             self.out.unwrap_or_else(|| format!("{kind}-{}", jiff::Zoned::now().strftime("%Y%m%d-%H%M%S")).into());
         let pprof_file = with_ending(&name, ".pprof");
 
-        // A wrong folder must not cost a recording of several minutes.
-        Destination::find(&pprof_file, Existing::Replace)?.check_writable()?;
+        // A wrong name must not cost a recording of several minutes.
+        destination(&pprof_file, PPROF)?.check_writable()?;
+        for &measure in expected {
+            destination(&graph_file(&name, measure), GRAPH)?;
+        }
 
         let api = self.connection.node_operator_api()?;
         let node = field(&api.read::<Status>("/v1/status").await?.name);
         note(&format!("recording {node} for {}", format_duration(self.seconds * 1_000)));
         let profile = download(&api, &format!("/v1/profile?kind={kind}&seconds={}", self.seconds)).await?;
-        write(&pprof_file, &pprof::encode(&profile))?;
+        destination(&pprof_file, PPROF)?.write(&pprof::encode(&profile))?;
 
         let mut text = String::new();
         let mut measures = Vec::new();
@@ -97,10 +102,10 @@ async fn download(api: &ApiClient, route: &str) -> Result<profile::Profile, Fail
 
 /// Writes the flame graph of a measure. Returns its most costly functions as text and as JSON.
 fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path) -> Result<(String, Value), Failure> {
-    let (key, unit, ending) = match measure {
-        Measure::Cpu => ("cpu", "nanoseconds", ".svg"),
-        Measure::Allocated => ("allocated", "bytes", "-allocated.svg"),
-        Measure::Retained => ("retained", "bytes", ".svg"),
+    let (key, unit) = match measure {
+        Measure::Cpu => ("cpu", "nanoseconds"),
+        Measure::Allocated => ("allocated", "bytes"),
+        Measure::Retained => ("retained", "bytes"),
     };
 
     let mut costs = profile.own_costs(measure);
@@ -113,8 +118,8 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
         format_duration(profile.duration.as_secs().saturating_mul(1_000)),
         measure.format(total)
     );
-    let file = with_ending(name, ending);
-    write(&file, flame_graph(profile, measure, &format!("{node}, {title}")).as_bytes())?;
+    let file = graph_file(name, measure);
+    destination(&file, GRAPH)?.write(flame_graph(profile, measure, &format!("{node}, {title}")).as_bytes())?;
 
     let mut text = format!("{title}\n");
     for (function, cost) in &costs {
@@ -130,6 +135,14 @@ fn report(profile: &profile::Profile, measure: Measure, node: &str, name: &Path)
     Ok((text, json!({ "measure": key, "unit": unit, "total": total, "functions": functions, "flame_graph": file })))
 }
 
+fn graph_file(name: &Path, measure: Measure) -> PathBuf {
+    let ending = match measure {
+        Measure::Cpu | Measure::Retained => ".svg",
+        Measure::Allocated => "-allocated.svg",
+    };
+    with_ending(name, ending)
+}
+
 /// People also write `--out-file cpu.svg`. Other dots belong to the name.
 fn with_ending(name: &Path, ending: &str) -> PathBuf {
     let has_ending = name.extension().is_some_and(|old| old == "svg" || old == "pprof");
@@ -138,6 +151,6 @@ fn with_ending(name: &Path, ending: &str) -> PathBuf {
     path.into()
 }
 
-fn write(file: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    Destination::find(file, Existing::Replace)?.shared().write(bytes)
+fn destination(file: &Path, own: OwnFile) -> Result<Destination, Failure> {
+    Destination::find(file, Existing::ReplaceOwn(own)).map(Destination::shared)
 }

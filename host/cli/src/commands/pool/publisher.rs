@@ -9,6 +9,7 @@ use api::pool::Order;
 use api::view::{OldReason, PoolState};
 use commands::external;
 use commands::failure::Failure;
+use commands::files::OwnFile;
 use commands::setup::machine::host_name;
 use commands::text::{format_utc, pluralize};
 use config::CommandLine;
@@ -17,7 +18,7 @@ use net::cluster_time::system_time_ms;
 use tokio::time::timeout;
 
 use super::file::PoolFile;
-use super::format::{Content, Omission, has_same_list, is_own_file, marked_as_old};
+use super::format::{Content, HEADER, Omission, has_same_list, is_own_file, marked_as_old};
 use super::layout::Layout;
 use super::names::Names;
 use super::removal::{Remainder, SHORTENED, remainder};
@@ -26,6 +27,8 @@ use super::{OFF, OFF_HINT, STALE_HINT};
 
 /// Number of members that a warning names. The file names all.
 const NAMED_MEMBERS: usize = 5;
+const POOL_FILE: OwnFile =
+    OwnFile { name: "a list that this command wrote", matches: |content| content.starts_with(HEADER.as_bytes()) };
 
 /// Why the list in the file is not current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,8 +84,11 @@ pub struct Publisher {
 }
 
 impl Publisher {
+    /// Fails if the file must not be replaced. Each update asks again, because the file can change meanwhile.
     pub fn file(&self) -> Result<PoolFile, Failure> {
-        PoolFile::find(&self.out).map_err(|error| self.unwritable(&error))
+        let file = PoolFile::find(&self.out).map_err(|error| self.unwritable(&error))?;
+        POOL_FILE.check(&self.out)?;
+        Ok(file)
     }
 
     /// Begins to resolve the names that the file needs, and waits at most `patience` for new ones.

@@ -259,6 +259,24 @@ fn the_old_file_stays_unless_enough_members_are_usable() {
     assert!(!publisher.update(current(2)).unwrap().is_changed);
 }
 
+#[test]
+fn a_file_that_takes_the_place_of_the_list_is_kept() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut publisher = publisher(dir.path(), "true");
+    publisher.update(current(1)).unwrap();
+
+    for content in [b"server 192.0.2.9;\n".as_slice(), b"\xff\xfe"] {
+        std::fs::write(&publisher.out, content).unwrap();
+        assert_eq!(publisher.update(current(2)).unwrap_err().0, Obstacle::Unwritable);
+        assert_eq!(std::fs::read(&publisher.out).unwrap(), content);
+    }
+
+    for content in ["", "\n", "# `pingward pool watch` replaces this file.\nserver 192.0.2.9:80;\n"] {
+        std::fs::write(&publisher.out, content).unwrap();
+        assert!(publisher.update(current(2)).unwrap().is_changed);
+    }
+}
+
 #[tokio::test]
 async fn an_old_list_has_a_notice_that_causes_no_reload() {
     let dir = tempfile::tempdir().unwrap();

@@ -40,8 +40,9 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
 /// Keep the pool in a file for a load balancer or DNS server, and run a command after each change
 ///
 /// The file is replaced atomically, and only if its content changes. The old list stays while too few nodes are left,
-/// checks are off, or no super has a current one; the log and a comment in the file then say so. A node that an
-/// operator has removed leaves even an old list. A failed command is retried, also after a restart of this one.
+/// checks are off, or no super has a current one; the log and a comment in the file then say so. A node that is
+/// banned or removed, or that fails while another passes, leaves even an old list. A failed command is retried, also
+/// after a restart of this one.
 ///
 /// nginx uses one scheme, name and path for all its servers, and HAProxy one path. So the file has only the nodes that
 /// were checked with those of --scheme, --name and --path, and names the others in comments. Balancers get the address
@@ -58,7 +59,7 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
   pingward pool watch --out-file /var/www/mirrors.txt --format urls
   pingward pool watch --out-file mirrorlist --format urls --label country=DE --line 'Server = {url}$repo/os/$arch'")]
 pub struct Watch {
-    /// The file to replace; for a symbolic link, its target is replaced
+    /// The file to replace, which must be new, empty or from this command; for a symbolic link, its target is replaced
     #[arg(long = "out-file", alias = "out", value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]

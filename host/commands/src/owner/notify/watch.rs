@@ -4,7 +4,7 @@
 //! super answers, whether events were missed, or whether the super has a stream for this watcher.
 
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::events::{EventKind, WarningEvent};
@@ -17,7 +17,7 @@ use kernel::NodeId;
 use local::json_file::JsonFile;
 use local::retry::RetryDelay;
 use net::cluster_time::system_time_ms;
-use notify::delivery::select;
+use notify::delivery::{is_queue_file, select};
 use notify::senders::watcher::Reported;
 use notify::{Kind, Notification, Sink};
 use serde_json::json;
@@ -27,7 +27,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::HookOptions;
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
-use crate::hooks;
+use crate::files::{Destination, Existing, OwnFile};
+use crate::hooks::{self, Hook};
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::duration_ms;
 use crate::options::logs::Logs;
@@ -42,6 +43,10 @@ const MIN_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// Each node lengthens the shortest time between two readings, so that short rounds cause few requests.
 const PAUSE_PER_NODE: Duration = Duration::from_millis(100);
+
+const STATE_FILE: OwnFile =
+    OwnFile { name: "the state of a watcher", matches: |content| serde_json::from_slice::<Reported>(content).is_ok() };
+const QUEUE_FILE: OwnFile = OwnFile { name: "a watcher's undelivered notifications", matches: is_queue_file };
 
 /// Watch nodes, and send notifications about them until Ctrl-C
 ///
@@ -90,10 +95,11 @@ impl Watch {
         }
         config.audience = self.audience.as_deref().and_then(Audience::parse).unwrap_or(config.audience);
 
+        let state = self.state.as_deref().map(|state| find_state_file(state, &config)).transpose()?;
         let apis = self.connection.apis()?;
         let _flush_guard = self.logs.start("info")?;
         let offline_after = Duration::from_millis(self.offline_after);
-        let (file, mut reported) = JsonFile::open::<Reported>(self.state.clone());
+        let (file, mut reported) = JsonFile::open::<Reported>(state);
 
         let mut nodes = Ok(Vec::new());
         for api in &apis {
@@ -122,6 +128,17 @@ impl Watch {
         notifier.finish().await;
         ended
     }
+}
+
+/// The file behind `--state`. Fails if that file, or the file of a hook beside it, has anything else.
+fn find_state_file(state: &Path, config: &NotifyConfig) -> Result<PathBuf, Failure> {
+    let destination = Destination::find(state, Existing::ReplaceOwn(STATE_FILE))?;
+    let Some(file) = destination.file() else {
+        return Err(Failure::usage("the state cannot be stored in a pipe or a device", "name a file in --state"));
+    };
+
+    Hook::all(config).iter().try_for_each(|hook| QUEUE_FILE.check(&hook.queue_file(state)))?;
+    Ok(file.into())
 }
 
 /// The key of each named follower. A name keeps the key that it had in an earlier run, and needs no super then.

@@ -15,7 +15,7 @@ use local::retry::RetryDelay;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::backlog::{BATCH, Backlog};
+use super::backlog::{BATCH, Backlog, StoredBacklog};
 use super::{AlertStatus, DeliveryError, FailureKind, HookState, Message};
 use crate::{Kind, Notification};
 
@@ -36,6 +36,11 @@ const FAILING_FROM: u32 = 4;
 /// The end of an alert is repeated in this number of messages, which take about a day. Without a limit, an end that
 /// makes the hook fail would block it for ever.
 pub const END_REPEATS: u32 = 24;
+
+/// Whether this is the content of a file in which a queue has stored its notifications.
+pub fn is_queue_file(content: &[u8]) -> bool {
+    serde_json::from_slice::<StoredBacklog>(content).is_ok()
+}
 
 /// The notifications that wait for one hook.
 pub struct Queue {

@@ -1,9 +1,6 @@
 //! The report as one HTML file. It has no scripts, and loads nothing.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::path::Path;
-
+use commands::files::OwnFile;
 use kernel::base::plain::for_html;
 
 use super::document::{Document, Section};
@@ -18,13 +15,8 @@ const STYLE: &str = include_str!("report.css");
 const TEXT_COLUMNS: &[&str] =
     &["policy", "guard", "node", "change", "first exclusion", "reason", "author", "digest", "verdict"];
 
-/// Whether a file is an earlier report, or empty.
-pub fn is_report(file: &Path) -> bool {
-    let mut start = Vec::new();
-    file.is_file()
-        && File::open(file).and_then(|file| file.take(START.len() as u64).read_to_end(&mut start)).is_ok()
-        && START.as_bytes().starts_with(&start)
-}
+pub const REPORT: OwnFile =
+    OwnFile { name: "the report of a backtest", matches: |content| content.starts_with(START.as_bytes()) };
 
 pub fn page(document: &Document) -> String {
     let mut html = format!("{START}{META}\n<style>\n{STYLE}</style>\n<main>\n<h1>pingward backtest</h1>\n<dl>\n");
