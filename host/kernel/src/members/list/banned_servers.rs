@@ -5,8 +5,10 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use core::cell::OnceCell;
 
 use super::rows::{ListRow, Skip};
+use crate::checks::service::Endpoint;
 use crate::members::Member;
 use crate::members::admission::AdmissionError;
 use crate::{NodeId, State};
@@ -15,12 +17,14 @@ use crate::{NodeId, State};
 pub(super) struct BannedServers<'a> {
     state: &'a State,
     servers: BTreeSet<String>,
+    /// The places of all members. Few syncs move a banned member, and only those need them.
+    places: OnceCell<BTreeSet<String>>,
 }
 
 impl<'a> BannedServers<'a> {
     pub(super) fn of(state: &'a State) -> Self {
         let servers = state.members.iter().filter_map(|(node, member)| banned_server(state, node, member));
-        Self { state, servers: servers.collect() }
+        Self { state, servers: servers.collect(), places: OnceCell::new() }
     }
 
     /// Checks that a row neither escapes a ban nor inherits one. `node` is the [key](super::key_of) of the row.
@@ -28,7 +32,9 @@ impl<'a> BannedServers<'a> {
         let member = self.state.members.get(node);
         let server = row.endpoint.server();
         if let Some(own) = member.and_then(|member| banned_server(self.state, node, member)) {
-            return if own == server { Ok(()) } else { Err(Skip::MovesBanned) };
+            // A mirror that has moved is often banned before somebody corrects its row. Its ban moves with it.
+            let is_other_member = own != server && self.places().contains(&row.endpoint.place());
+            return if is_other_member { Err(Skip::MovesBanned) } else { Ok(()) };
         }
 
         // A ban of one service takes no other service of that server off its list.
@@ -37,6 +43,11 @@ impl<'a> BannedServers<'a> {
             return Err(Skip::BannedServer);
         }
         Ok(())
+    }
+
+    fn places(&self) -> &BTreeSet<String> {
+        let endpoints = self.state.members.values().filter_map(|member| member.profile.approved_endpoint());
+        self.places.get_or_init(|| endpoints.map(Endpoint::place).collect())
     }
 }
 

@@ -138,8 +138,8 @@ impl fmt::Display for Skip {
                  or `pingward nodes admit`",
             ),
             Self::MovesBanned => f.write_str(
-                "the node with this id is banned or expelled; if it has moved, wait until its ban ends, or end it with \
-                 `pingward bans lift` or `pingward nodes admit`; if this is another server, give it another id",
+                "the node with this id is banned or expelled, and another node has had this URL; give each row the id of \
+                 its node",
             ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),

@@ -125,6 +125,14 @@ fn renumbered_rows_give_a_ban_to_no_other_server() {
 }
 
 #[test]
+fn a_banned_mirror_that_has_moved_keeps_its_ban() {
+    let mut world = banned(FeatureLevel::NEWEST);
+    let plan = world.sync(&["a http://moved.org", "b http://b.org", "c http://c.org", "d http://d.org"]);
+    assert_eq!((plan.skipped, plan.changes.len()), (vec![], 1));
+    assert_eq!(standing(&world), Standing::Suspended);
+}
+
+#[test]
 fn a_ban_leaves_other_services_alone_and_blocks_its_server_only_while_it_lasts() {
     let mut world = World::with_list("enforce", "a");
     world.sync(&["a http://a.org", "b http://a.org/b"]);

@@ -51,9 +51,9 @@ fn an_outdated_plan_changes_nothing() {
 }
 
 #[test]
-fn a_ban_outdates_a_plan_that_renames_or_moves_its_member_from_level_15_on() {
+fn a_ban_outdates_a_plan_that_renames_its_member_from_level_15_on() {
     for (level, is_applied) in [(FeatureLevel(14), true), (FeatureLevel::NEWEST, false)] {
-        for row in ["new http://a.org", "a http://moved.org"] {
+        for row in ["new http://a.org", "new http://a.org/pub"] {
             let mut world = World::with_checks_at(level, "enforce", "");
             world.sync_letters("a");
             let sync = plan(&world, "mirrors", &[row]).remove(0);
