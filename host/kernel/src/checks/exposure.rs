@@ -4,13 +4,15 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
 
 use super::exchange::Request;
 use super::secret::PLACEHOLDER;
 use super::service::{Endpoint, Host};
 use crate::State;
 
-/// The endings of the names of headers that usually carry a credential.
+/// The endings of the names of headers and parameters that usually carry a credential.
 const CREDENTIAL_ENDINGS: [&str; 7] = ["authorization", "auth", "cookie", "key", "password", "secret", "token"];
 /// Standard headers with such an ending, whose values give no rights.
 const HARMLESS_HEADERS: [&str; 2] = ["idempotency-key", "sec-websocket-key"];
@@ -26,10 +28,35 @@ pub const KEY_IN_URL: &str = "the URL seems to contain a key, and would become p
 pub const KEY_IN_URL_HINT: &str = "remove the key, and let the check's path send {secret} from `checks.secret_file`; \
      if the URL is no secret, add `--declare-public`";
 
+/// A part of a check's request that seems to have a credential in place of the placeholder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Credential {
+    Header { name: String, value: String },
+    Path(String),
+}
+
+/// Names the place, and never the value.
+impl fmt::Display for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Header { name, .. } => write!(f, "the header `{name}`"),
+            Self::Path(_) => f.write_str("the path"),
+        }
+    }
+}
+
 impl Request {
-    /// The headers that seem to have a credential in place of the placeholder.
-    pub fn credentials(&self) -> impl Iterator<Item = &(String, String)> {
-        self.headers.iter().filter(|(name, value)| is_credential(name, value))
+    pub fn credentials(&self) -> Vec<Credential> {
+        let headers = self.headers.iter().filter(|(name, value)| is_credential(name, value));
+        let mut found: Vec<_> = headers.cloned().map(|(name, value)| Credential::Header { name, value }).collect();
+
+        // A policy may put a nonce into the query, so there only the names tell a credential.
+        let (path, query) = self.path.split_once('?').unwrap_or((&self.path, ""));
+        let mut parameters = query.split('&').filter_map(|parameter| parameter.split_once('='));
+        if path.split(['/', '.']).any(has_key) || parameters.any(|(name, value)| is_credential(name, value)) {
+            found.push(Credential::Path(self.path.clone()));
+        }
+        found
     }
 }
 
@@ -37,7 +64,7 @@ fn is_credential(name: &str, value: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let has_ending = CREDENTIAL_ENDINGS.iter().any(|ending| name.ends_with(ending));
     let is_literal = !value.trim().is_empty() && !value.contains(PLACEHOLDER);
-    has_ending && is_literal && !HARMLESS_HEADERS.contains(&name.as_str())
+    (has_ending || value.starts_with("Bearer ")) && is_literal && !HARMLESS_HEADERS.contains(&name.as_str())
 }
 
 impl Endpoint {
@@ -130,22 +157,32 @@ mod tests {
     }
 
     #[test]
+    fn a_key_in_the_path_of_a_check_is_recognised() {
+        for (path, expected) in [
+            ("/v3/0123456789abcdef0123456789abcdef", true),
+            ("/rpc?chain=1&api_key=abc", true),
+            ("/v3/{secret}?api_key={secret}", false),
+            ("/debian/Release?nonce=0123456789abcdef0123456789abcdef", false),
+        ] {
+            let found = Request { path: path.into(), ..Request::default() }.credentials();
+            assert_eq!(found == [Credential::Path(path.into())], expected, "{path}");
+        }
+    }
+
+    #[test]
     fn each_header_with_a_literal_credential_is_recognised() {
         for (name, value, expected) in [
             ("Authorization", "Bearer abc", true),
             ("x-api-key", "abc", true),
             ("cookie", "session=abc", true),
+            ("x-access", "Bearer abc", true),
             ("x-auth-token", "{secret}", false),
             ("x-api-key", "", false),
             ("Sec-WebSocket-Key", "abc", false),
             ("accept", "text/plain", false),
         ] {
             let headers = vec![("authorization".into(), "Bearer {secret}".into()), (name.into(), value.into())];
-            assert_eq!(
-                Request { headers, ..Request::default() }.credentials().count(),
-                usize::from(expected),
-                "{name}"
-            );
+            assert_eq!(Request { headers, ..Request::default() }.credentials().len(), usize::from(expected), "{name}");
         }
     }
 }

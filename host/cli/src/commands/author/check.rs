@@ -151,14 +151,14 @@ pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Set
         |findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings),
     )?;
 
-    // Only the cluster knows whether the header was declared public, so this is no error.
+    // Only the cluster knows whether it was declared public, so this is no error.
     if slot == Slot::Check
         && let Ok(requests) =
             exchange::prepare(&admitted.policy, &source.config, system_time_ms(), &[Seed::default()]).result
-        && let Some((name, _)) = requests.iter().flat_map(Request::credentials).next()
+        && let Some(credential) = requests.iter().flat_map(Request::credentials).next()
     {
         note(&format!(
-            "warning: the check's header `{name}` seems to contain a credential, so supers refuse it unless it was staged \
+            "warning: in the check, {credential} seems to contain a credential, so supers refuse it unless it was staged \
              with --declare-public; write {PLACEHOLDER} in its place"
         ));
     }

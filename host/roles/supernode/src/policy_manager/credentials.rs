@@ -1,5 +1,6 @@
 //! Keeps a check with a credential out of the log, which would publish it for good.
 
+use kernel::checks::exposure::Credential;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::policies::interface::{LimitSettings, Slot};
 use policy::{Admitted, Finding};
@@ -21,24 +22,26 @@ impl PolicyManager {
             let hint = "try it with `pingward check URL`, and stage it again".into();
             return Ok(Some(Finding { check: CHECK, message, hint }));
         };
-        if request.credentials().next().is_none() {
+        let found = request.credentials();
+        if found.is_empty() {
             return Ok(None);
         }
 
-        let published = self.published_headers(limits).await?;
-        let Some((name, _)) = request.credentials().find(|header| !published.contains(header)) else { return Ok(None) };
+        let published = self.published_credentials(limits).await?;
+        let Some(new) = found.iter().find(|credential| !published.contains(credential)) else { return Ok(None) };
         Ok(Some(Finding {
             check: CHECK,
-            message: format!("the header `{name}` seems to contain a credential, and would become public"),
+            message: format!("{new} seems to contain a credential, and would become public"),
             hint: format!(
                 "write {PLACEHOLDER} in place of the credential, and put that into each super's `checks.secret_file`; if \
-                 the value is no secret, stage the policy with `--declare-public`"
+                 the value is no secret, stage the policy on a running cluster with `--declare-public`, before a config \
+                 file names it"
             ),
         }))
     }
 
-    /// The headers of the checks that the cluster has. Refusing them again would hide nothing, and block other changes.
-    async fn published_headers(&self, limits: LimitSettings) -> Result<Vec<(String, String)>, PolicyError> {
+    /// The credentials of the checks that the cluster has. Refusing them again would hide nothing, and block other changes.
+    async fn published_credentials(&self, limits: LimitSettings) -> Result<Vec<Credential>, PolicyError> {
         let stored: Vec<_> = self.inner.group.read(|state| {
             let checks = state.policies.values().filter(|row| row.slot == Slot::Check);
             checks
@@ -46,15 +49,15 @@ impl PolicyManager {
                 .collect()
         });
 
-        let mut headers = Vec::new();
+        let mut credentials = Vec::new();
         for (bytes, config) in stored {
             // The loader may not have the policy yet, as just after a start.
             if let Ok(check) = self.admit_to_sandbox(Slot::Check, bytes, config.clone(), limits).await?
                 && let Some(request) = sample_request(check.policy, &config).await
             {
-                headers.extend(request.headers);
+                credentials.extend(request.credentials());
             }
         }
-        Ok(headers)
+        Ok(credentials)
     }
 }
