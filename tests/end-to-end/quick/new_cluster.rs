@@ -34,6 +34,20 @@ fn a_new_cluster_has_the_private_values_as_its_defaults() {
 }
 
 #[test]
+fn a_refused_follower_whose_config_has_no_key_of_a_super_joins_by_the_hint() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    site.run_ok(&["cluster", "set", "cluster.admission=invited"]);
+    let follower = Site::of_follower(folder.path(), "late", &site);
+    let refused = follower.start();
+    refused.wait_for_line("the hint", |line| line.contains("--no-run"));
+
+    let token = site.run_ok(&["token", "create", "follower"]);
+    follower.run_ok(&["join", token.trim(), "--no-run"]);
+    wait_until_paid(&site.api, "late");
+}
+
+#[test]
 fn a_visitor_reads_no_payout_address_and_its_owner_does() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");

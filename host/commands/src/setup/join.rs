@@ -9,9 +9,9 @@ use api::text::node_page;
 use clap::Args;
 use config::{self, Config, PeerAddress, Role};
 use follower::role::messages::explain_admission;
-use kernel::ProtocolVersion;
 use kernel::members::admission::AdmissionError;
 use kernel::supers::permits::Applicant;
+use kernel::{NodeId, ProtocolVersion};
 use local::data_dir;
 use local::files;
 use net::dial::host_port;
@@ -52,7 +52,7 @@ const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward 
   pingward join TOKEN --dir my-mirror --service-port 80 --service-path /debian
   pingward join --from-file token.txt --advertise ward.example.org:7201 --no-run")]
 pub struct Join {
-    /// The token, as `pingward token create` has printed it
+    /// The token from the cluster's operator
     #[arg(env = TOKEN_VARIABLE, hide_env_values = true)]
     token: Option<String>,
     /// Read the token from a file
@@ -296,8 +296,10 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
     let known = KnownPeers::read_only(&config.data_dir);
     let is_own_cluster = config.role != Role::Super && known.cluster().as_ref() == Some(&token.cluster);
     // Without a pinned key, the secret could reach a stranger, or an empty super could create a cluster of its own.
-    // A move has pinned the keys of the token's supers.
-    let pinned = |address: &PeerAddress| known.key(&host_port(address)).filter(|_| has_moved);
+    // A move has pinned the keys of the token's supers, and so has the first contact of a follower that they refused.
+    let is_confirmed =
+        |key: &NodeId| config.role == Role::Follower && token.supers.iter().any(|to| to.key == Some(*key));
+    let pinned = |address: &PeerAddress| known.key(&host_port(address)).filter(|key| has_moved || is_confirmed(key));
     let mut keys: Vec<_> = config.supers.iter().map(|address| address.key.or_else(|| pinned(address))).collect();
     if config.role != Role::Super {
         keys.extend(known.listed_keys().into_iter().map(Some));
@@ -312,15 +314,16 @@ async fn continue_node(file: &Path, token: &JoinToken, will_run: bool) -> Result
             }
         }
 
+        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         if has_joined && !has_moved {
             let ignored = if is_own_cluster { "the token's secret" } else { "the token" };
             note(&format!(
-                "note: ignoring {ignored}: this node has run before, and its config names other supers or lacks their keys"
+                "note: ignoring {ignored}: this node has run before, and its config names other supers or lacks their \
+                 keys; to use it, write in [cluster]: supers = {supers:?}"
             ));
             return Ok(config);
         }
 
-        let supers: Vec<_> = token.supers.iter().map(ToString::to_string).collect();
         let hint = format!("name another folder with --dir DIR, or write in [cluster]: supers = {supers:?}");
         return Err(Failure::new("this config does not name the token's supers with their keys", hint)
             .at(file.display().to_string()));
