@@ -85,8 +85,9 @@ async fn only_the_owner_claims_and_retires_and_both_keys_declare_maintenance() {
     let owned = rig.read(&format!("/v1/nodes?owner={}", id(50))).await;
     assert_eq!(json!([owned["nodes"][0]["node"], owned["nodes"][1]]), json!([id(1), null]));
     assert_eq!(rig.get("/v1/nodes?owner=ada").await.code(), "bad_query");
-    assert_eq!(rig.send::<RetirementPayload>(&[50], retirement).await.ok()["paid"], 15);
-    assert_eq!(rig.read(&format!("/v1/accounts/{}", id(50))).await["wallet"], 20);
+    assert_eq!(rig.send::<RetirementPayload>(&[50], retirement).await.ok()["paid"], 0);
+    assert_eq!(node(&rig, 1).await["earned"], 15, "the points wait for a payout");
+    assert_eq!(rig.read(&format!("/v1/accounts/{}", id(50))).await["wallet"], 5);
 }
 
 #[tokio::test]

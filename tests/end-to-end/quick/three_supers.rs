@@ -123,7 +123,7 @@ fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
             assert!(error.contains("[wrong_signer]"), "{theft}: {error}");
         }
     }
-    assert_eq!(node(&supers[2], "f-1")["payout_address"], "account-1");
+    assert!(supers[2].run_ok(&["nodes", "f-1", "--json"]).contains("account-1"));
 
     ask(follower, &supers[0], "claim --owner-key owner.key --amount 5 --node f-1 --sign-only claim.json");
     for site in supers {

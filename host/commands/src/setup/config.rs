@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use config::{self, Config, PolicySource, Role};
+use kernel::Settings;
 use kernel::policies::interface::Slot;
 use net::listen::certificate::Certificate;
 use serde_json::{Map, Value, json};
@@ -84,6 +85,12 @@ impl ConfigCommand {
                     .collect();
 
                 output.print(&answer.into(), |_| {
+                    if values.iter().any(|value| value.key == Settings::ADMISSION) {
+                        note(
+                            "note: a running cluster may have other settings; `pingward cluster settings` shows those",
+                        );
+                    }
+
                     let mut columns = Columns::new(&["key", "value", "from"]);
                     for value in values {
                         columns.row([value.key.into(), value.text, value.source]);

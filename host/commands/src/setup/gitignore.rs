@@ -23,7 +23,9 @@ const GENERAL_RULES: &str = "\
 *.netrc
 *.backup
 *.backup.*
+*.bak
 *.redb
+/*key*
 /*token*
 /*invitation*
 /*backup*

@@ -142,8 +142,8 @@ fn without_link(word: &str) -> String {
         let may_end_scheme = !before.ends_with(|c: char| c.is_ascii_digit()) || rest.starts_with(":/");
         safe.push(match c {
             _ if at >= inner.len() => c,
-            // Host names may be written with the full-width dot, but not with this one.
-            '.' if !is_number => '\u{2024}',
+            // Browsers accept four dots in host names, but not this one.
+            '.' | '\u{3002}' | '\u{ff0e}' | '\u{ff61}' if !is_number => '\u{2024}',
             ':' if may_end_scheme => '\u{ff1a}',
             _ => c,
         });
@@ -231,6 +231,7 @@ mod tests {
             ("a.*example* пример.рф", "a․*example* пример․рф"),
             ("10.0.0.1:80/x 10.0.0.1", "10․0․0․1:80/x 10․0․0․1"),
             ("http://intranet s3://b http://[::1]/", "http：//intranet s3：//b http：//［：：1]/"),
+            ("a。example a．example", "a․example a․example"),
             ("mailto:a tel:112", "mailto：a tel：112"),
         ] {
             assert_eq!(for_chat(text), safe);

@@ -116,7 +116,7 @@ fn prepare_nodes(site: &Site) {
     let (address, _) = Website::fixed("200 OK", &owner).start_thread(Ipv4Addr::LOCALHOST);
     let list = format!("id,url\nmirror,http://{address}/a/\n");
     write(site, "list.csv", &list);
-    write(site, "longer.csv", &format!("{list}other,http://{address}/b/\n"));
+    write(site, "longer.csv", &format!("{list}other,http://127.0.0.1:1/\n"));
     write(site, "labels.csv", "node,rack\nf-1,a\n");
     operate(site, "nodes sync list.csv --list mirrors --yes");
     operate(site, "bans add mirror --for 1h --reason test");

@@ -93,7 +93,10 @@ fn git_takes_the_config_and_policies_but_no_key_token_or_data() {
     run_ok(folder, &["init", "--dir", "follower-1", "--set", "node.data_dir=a/[state]", "--set", "node.key_file=a/id"]);
 
     create(folder, "node.key.cluster owner.key token token.txt dana.token alice.new check.secret lab.backup key.pem");
-    create(folder, "data/admin.token data/known.json data.old/data/known.json keys/pod.key backups/monday mail.netrc");
+    create(
+        folder,
+        "data/admin.token data/known.json data.old/data/known.json keys/pod.key backups/monday mail.netrc ownerkey b1.bak",
+    );
     create(folder, "follower-1/invitation follower-1/a/[state]/known.json follower-1/a/[state].old/known.json");
     create(folder, "ban.wasm policies/pay.wasm rule/src/token.rs");
 

@@ -87,7 +87,7 @@ impl Close {
             }
         };
 
-        self.connection.output.show(&answer, |answer| answer_text(answer, self.limit()))
+        self.connection.output.show(&answer, |answer| answer_text(answer, self.limit(), &self.connection.as_typed()))
     }
 
     /// The rows of each list in the preview.
@@ -224,7 +224,8 @@ fn changes_text(preview: &PayoutPreview, limit: usize) -> String {
     format!("the address of {nodes} is changed or new since the last payment\n{}{more}", shown.concat())
 }
 
-fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
+/// `connection` has the options for the export, which needs an operator's rights to read the addresses.
+fn answer_text(answer: &PayoutAnswer, limit: usize, connection: &str) -> String {
     let Some(payout) = &answer.payout else {
         let preview = answer.preview.as_ref().map(|preview| preview_text(preview, limit));
         return format!("{}\nnothing was changed\n", preview.unwrap_or_default());
@@ -250,7 +251,7 @@ fn answer_text(answer: &PayoutAnswer, limit: usize) -> String {
         sentence(&format!("closed the payout {name}: {paid}{}", if members > 0 { &waiting } else { "" }), 0)
     };
 
-    result + &sentence(&format!("next: pingward payout export {name}"), 0)
+    format!("{result}next: pingward payout export {name}{connection}\n")
 }
 
 #[cfg(test)]
@@ -340,9 +341,11 @@ warning: The name looks like another.
 
     #[test]
     fn a_repeat_says_that_nothing_was_moved_and_shows_the_first_terms() {
-        let text = |repeated| answer_text(&PayoutAnswer { repeated, payout: Some(priced_payout()), preview: None }, 1);
+        let text = |repeated| {
+            answer_text(&PayoutAnswer { repeated, payout: Some(priced_payout()), preview: None }, 1, " --config a")
+        };
         let closed = "closed the payout march: 20 points to 1 node; 1 row was changed since the request, and not paid";
-        assert_eq!(text(false), format!("{closed}\nnext: pingward payout export march\n"));
+        assert_eq!(text(false), format!("{closed}\nnext: pingward payout export march --config a\n"));
         let repeat = text(true);
         assert!(["nothing was changed", "0.25 a point", "minimum"].iter().all(|it| repeat.contains(it)), "{repeat}");
     }
