@@ -83,6 +83,8 @@ fn a_place_keeps_its_meaning_across_a_restore() {
 fn exports_under_traffic_add_up_and_a_node_that_cannot_know_fails() {
     let folder = tempfile::tempdir().unwrap();
     let (site, super_process) = start_super(folder.path(), "");
+    // In a closed network, a validator answers no follower while the super is down.
+    site.run_ok(&["cluster", "set", "cluster.admission=open", "--yes"]);
     let (validator, validator_process) = start_validator(folder.path(), &site, "");
     let follower = Site::of_follower(folder.path(), "follower", &site);
     let _follower = follower.start();

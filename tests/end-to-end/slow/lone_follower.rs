@@ -31,7 +31,7 @@ fn the_only_follower_is_banned_for_its_silence_but_not_for_a_lost_route_or_cable
         let site = Site::new(folder.path(), "super-1");
         let site = Site { grpc: site.grpc.replace("127.0.0.1", "10.1.0.1"), ..site };
         site.configure("super", std::slice::from_ref(&site.grpc));
-        site.add_config("[round]\ninterval_ms = 1000\nping_timeout_ms = 500\n");
+        site.add_config("admission = \"open\"\n[round]\ninterval_ms = 1000\nping_timeout_ms = 500\n");
         let _super = site.start();
 
         let home = Site::of_follower(folder.path(), "home", &site);

@@ -127,7 +127,7 @@ impl Supers {
         // addresses in the same network, so the limits per network group are raised.
         let text = format!(
             "[node]\nrole = \"super\"\nname = \"{name}\"\n\n[listen]\ngrpc = \"{}\"\nrest = \"{}\"\n\n[cluster]\n\
-             id = \"{CLUSTER}\"\nsupers = [{}]\n\n[round]\ninterval_ms = {round_ms}\nping_timeout_ms = {}\n\
+             id = \"{CLUSTER}\"\nsupers = [{}]\nadmission = \"open\"\n\n[round]\ninterval_ms = {round_ms}\nping_timeout_ms = {}\n\
              require_declared_port = {}\n\n[guardrails]\njoins_group_round = 1000000\ngroup_members = 1000000\nwallet_fee = 0\n\n\
              [policy.reward]\ncomponent = \"builtin:reward-flat\"\nconfig = {{ points_per_round = 100 }}\n\n\
              [policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\

@@ -80,7 +80,7 @@ impl Lab {
         for site in lab.supers.clone() {
             site.configure("super", &addresses);
             site.add_config(&format!(
-                "auto_join = true\nheartbeat_ms = 300\n[round]\ninterval_ms = {}\nping_timeout_ms = {}\n\
+                "auto_join = true\nadmission = \"open\"\nheartbeat_ms = 300\n[round]\ninterval_ms = {}\nping_timeout_ms = {}\n\
                  [checks]\nallow_networks = [\"10.2.0.0/16\"]\n[notify]\nwebhook = \"http://{NODES}:{}{HOOK_PATH}\"\n",
                 stretched(1_000),
                 stretched(500),

@@ -42,7 +42,7 @@ fn download_and_forward() {
     let (site, validator) = (site_at_router("super-1"), site_at_router("validator"));
     let supers = [site.grpc.clone()];
     site.configure("super", &supers);
-    site.add_config(&format!("[round]\ninterval_ms = 4000\nping_timeout_ms = 2000\n{STRICT}"));
+    site.add_config(&format!("admission = \"open\"\n[round]\ninterval_ms = 4000\nping_timeout_ms = 2000\n{STRICT}"));
     validator.configure("validator", &supers);
     validator.add_config(OPEN_RECORDS);
     let _cluster = [site.start(), validator.start()];

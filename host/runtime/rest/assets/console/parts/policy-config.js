@@ -179,5 +179,5 @@ export function PolicyFields({ slot, active, describe }) {
       </select>
     </label>
     <${SourceFields} key=${source} source=${source} active=${active} describe=${describe} />
-    ${slot === "check" && html`<${PublicityField} what="a header" />`}`;
+    ${slot === "check" && html`<${PublicityField} what="the request" />`}`;
 }
