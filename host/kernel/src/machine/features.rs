@@ -6,6 +6,8 @@
 //! [`Command::RaiseLevel`](crate::Command::RaiseLevel) once all supers support it. A level never
 //! falls.
 //!
+//! A live cluster runs at [`FeatureLevel::OLDEST_LIVE`] or above. Lower levels only serve to apply stored entries again.
+//!
 //! The code never names a level. It asks [`State::has`] or [`FeatureLevel::has`] for a [`Feature`], and the table in
 //! `features/table.rs` gives each feature its level.
 
@@ -28,6 +30,10 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// The highest level that this release supports.
     pub const NEWEST: Self = Feature::NEWEST.level();
+
+    /// The level of the previous release. A leader raises a cluster from a lower level to this one before it does anything
+    /// else, so code outside the kernel and the store can rely on its features.
+    pub const OLDEST_LIVE: Self = Self(14);
 
     /// Whether a feature applies at this level.
     pub const fn has(self, feature: Feature) -> bool {

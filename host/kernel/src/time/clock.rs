@@ -63,8 +63,6 @@ impl StateTime {
 pub enum Reading {
     /// What it shows now, ms since 1970.
     Clock(u64),
-    /// The super runs a release that does not report its clock.
-    Unsupported,
     /// The super did not answer.
     Missing,
 }
@@ -163,8 +161,6 @@ impl Clock {
 
         let read = |reading: &Reading| match reading {
             Reading::Clock(other_ms) => Some(*other_ms),
-            // As its own release would, such a super lets the leader end a downtime, and opposes any other jump.
-            Reading::Unsupported => Some(if self.is_running { now_ms } else { clock_ms }),
             Reading::Missing => None,
         };
         let mut clocks: Vec<u64> = others.iter().filter_map(read).chain([clock_ms]).collect();

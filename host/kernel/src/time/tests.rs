@@ -142,17 +142,10 @@ fn a_leader_with_a_wrong_clock_does_not_move_the_time_even_at_a_start() {
 }
 
 #[test]
-fn supers_that_do_not_answer_or_are_older_do_not_make_a_majority_for_a_jump() {
-    for other in [Reading::Missing, Reading::Unsupported] {
-        let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
-        cluster.round(HOUR, |_| [other; 2].into());
-        assert_eq!(cluster.error_ms(), 0);
-    }
-
-    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
-    cluster.restart(HOUR);
-    cluster.round(0, |_| [Reading::Unsupported; 2].into());
-    assert_eq!(cluster.error_ms(), 0, "a half-upgraded group catches up after a downtime");
+fn supers_that_do_not_answer_do_not_make_a_majority_for_a_jump() {
+    let mut cluster = Cluster::new();
+    cluster.round(HOUR, |_| [Reading::Missing; 2].into());
+    assert_eq!(cluster.error_ms(), 0);
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! The introductions that two replicas exchange: see [`Introduction`]. Every vote request and the first append of a
-//! stream contain one, and so do their answers. Older releases send no introduction, and are accepted without one.
+//! stream contain one, and so do their answers.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kernel::NodeId;
+use kernel::{FeatureLevel, NodeId};
 use parking_lot::Mutex;
 use store::{Exclusion, Identity};
 use tokio::time::Instant;
@@ -15,6 +15,7 @@ use wire::message::Malformed;
 use wire::pb::{Introduction, MemberHealth, Route};
 
 use crate::dial::Dialer;
+use crate::fence::Fence;
 use crate::log::LogView;
 use crate::messages;
 use crate::progress::ProgressTable;
@@ -32,6 +33,7 @@ pub(crate) struct Introducer {
     log: LogView,
     dialer: Dialer,
     pub(crate) progress: Arc<ProgressTable>,
+    pub(crate) fence: Fence,
     /// Index of the last entry that changed the members; `u64::MAX` until it is known.
     membership_index: AtomicU64,
     contacts: Mutex<Contacts>,
@@ -64,12 +66,23 @@ impl Introducer {
         log: LogView,
         dialer: Dialer,
         progress: Arc<ProgressTable>,
+        fence: Fence,
     ) -> Self {
         let membership_index = AtomicU64::new(u64::MAX);
         let [a, b, c, d, e, f, g, h, ..] = identity.cluster.genesis.0;
         let own_id = identity.replica;
         let incarnation = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
-        Self { own_id, incarnation, address, log, dialer, progress, membership_index, contacts: Mutex::default() }
+        Self {
+            own_id,
+            incarnation,
+            address,
+            log,
+            dialer,
+            progress,
+            fence,
+            membership_index,
+            contacts: Mutex::default(),
+        }
     }
 
     /// Sets the index of the entry that last changed the members.
@@ -89,8 +102,7 @@ impl Introducer {
         }
     }
 
-    /// Handles another replica's introduction. Returns the index of the last membership change in the sender's log;
-    /// `None` if it sent no introduction.
+    /// Handles another replica's introduction. Returns the index of the last membership change in the sender's log.
     ///
     /// # Errors
     /// This replica or the sender is excluded from the group, or the introduction is invalid.
@@ -99,9 +111,10 @@ impl Introducer {
         from: u64,
         key: NodeId,
         introduction: Option<Introduction>,
-    ) -> Result<Option<u64>, ExchangeError> {
+    ) -> Result<u64, ExchangeError> {
         self.contacts.lock().others.insert(from, Contact { last_message: Some(Instant::now()), ..Contact::default() });
-        let Some(introduction) = introduction else { return Ok(None) };
+        let introduction =
+            introduction.ok_or(ExchangeError::Malformed(Malformed("a first message without an introduction")))?;
         let progress = messages::check_introduction(&introduction).map_err(ExchangeError::Malformed)?;
 
         self.dialer.set_reported_address(key, introduction.address);
@@ -121,7 +134,7 @@ impl Introducer {
         if !introduction.health.is_empty() {
             self.contacts.lock().leader_report = Some((from, Instant::now(), introduction.health));
         }
-        Ok(Some(introduction.members_at))
+        Ok(introduction.members_at)
     }
 
     /// Records that another replica refuses to take part, or is rejected.
@@ -155,13 +168,14 @@ impl Introducer {
         self.contacts.lock().others.get(&replica).cloned().unwrap_or_default()
     }
 
-    pub(crate) const fn route(&self, to: u64) -> Route {
-        Route { from: self.own_id, to, incarnation: self.incarnation }
+    pub(crate) fn route(&self, to: u64) -> Route {
+        let level = FeatureLevel::NEWEST.0;
+        self.fence.protect(Route { from: self.own_id, to, incarnation: self.incarnation, level, fenced_to: None })
     }
 
     /// Whether a message names another incarnation than this replica's.
     pub(crate) const fn is_foreign(&self, route: Route) -> bool {
-        route.incarnation != 0 && route.incarnation != self.incarnation
+        route.incarnation != self.incarnation
     }
 }
 

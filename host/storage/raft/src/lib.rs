@@ -20,6 +20,7 @@
 //! - `members` adds a super as a learner, promotes it and removes it. It refuses a change that would lose the majority.
 //! - Raft assumes that a disk never forgets. `progress` detects a replica whose files were replaced by an older copy,
 //!   and `divergence` one whose state differs from that of the majority. Such a replica is excluded.
+//! - `fence` keeps the supers of old releases from entries that they would misread.
 //! - The tasks in `group` transfer leadership if the leader's disk or connections are too slow, follow supers that
 //!   move, and limit the log's size.
 //!
@@ -44,6 +45,7 @@ mod blocking;
 mod dial;
 mod divergence;
 mod encoding;
+mod fence;
 mod group;
 mod introduce;
 mod keyframes;

@@ -167,8 +167,8 @@ impl Inner {
 
     async fn run_change(inner: &Arc<Self>, via: NodeId, request: ChangeRequest) -> LeaderAnswer<ChangeResult> {
         let core = match inner.core() {
-            Ok(core) => core,
-            Err(_) => return LeaderAnswer::NotLeader(None),
+            Ok(core) if core.introducer.fence.is_live() => core,
+            Ok(_) | Err(_) => return LeaderAnswer::NotLeader(None),
         };
         {
             let metrics = core.raft.server_metrics();

@@ -176,6 +176,7 @@ impl Network {
         let rivals = self.inner.rivals.clone();
 
         Peer {
+            id: to,
             route,
             key: replica.key,
             client,
@@ -242,6 +243,7 @@ fn client(channel: Channel) -> RaftClient<Channel> {
 /// The client for one replica over one lane.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
+    id: u64,
     route: Route,
     key: NodeId,
     client: RaftClient<Channel>,

@@ -143,6 +143,10 @@ impl ReplicaFiles {
         self.head.identity.as_ref()
     }
 
+    pub(crate) const fn is_fenced(&self) -> bool {
+        self.head.is_fenced
+    }
+
     /// The members according to the last membership entry stored here, applied or not. This entry decides who votes.
     /// Empty on a new disk.
     pub fn members(&self) -> Result<Membership, OpenError> {

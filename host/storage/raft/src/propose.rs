@@ -158,6 +158,10 @@ impl Inner {
         commands: Vec<EncodedCommand>,
         deadline: Instant,
     ) -> Vec<Attempt<ProposeResult>> {
+        if !core.introducer.fence.is_live() {
+            return commands.iter().map(|_| Attempt::NotLeader(None)).collect();
+        }
+
         let command = match commands.as_slice() {
             // The leader refuses a whole call if it has a command that only a leader may propose.
             [command] if !command.is_leader_only() => command.clone(),

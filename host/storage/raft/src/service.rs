@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use kernel::{Feature, NodeId};
+use kernel::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
@@ -17,6 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 use wire::pb::{self, Route};
 use wire::raft::MESSAGE_BYTES;
 
+use crate::fence::{self, OLD_RELEASE};
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
 use crate::messages::{self, calls, read_route};
@@ -69,21 +70,19 @@ fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
 impl RaftService {
     /// This replica's core, if the message is for it and the caller is the replica that it claims to be.
     async fn check_caller(&self, caller: Caller, route: Route) -> Result<&Core, Status> {
-        if self.inner.core.get().is_some_and(|core| core.introducer.is_foreign(route)) {
-            return Err(Status::failed_precondition("this super belongs to another incarnation of the cluster"));
-        }
-
-        let core = self.inner.core_for(caller, route.to).await?;
+        let core = self.inner.core_for(caller, fence::receiver(route)).await?;
         let members = core.members();
         let known = members.membership().get_node(&route.from);
-        let admitted = match known {
-            Some(replica) => replica.key == caller.0,
-            // A release that names no incarnation cannot be in a group that has this rule.
-            None if route.incarnation == 0 && self.inner.view.read(|state| state.has(Feature::RaftIncarnation)) => {
-                false
-            }
-            None => self.inner.roster.admits(&caller.0),
-        };
+        let admitted = known.map_or_else(|| self.inner.roster.admits(&caller.0), |replica| replica.key == caller.0);
+
+        // The oldest releases name no incarnation either, and must learn the right cause.
+        if admitted && core.introducer.fence.refuses(route) {
+            core.introducer.record_refusal(route.from, OLD_RELEASE, false);
+            return Err(Status::failed_precondition(OLD_RELEASE));
+        }
+        if core.introducer.is_foreign(route) {
+            return Err(Status::failed_precondition("this super belongs to another incarnation of the cluster"));
+        }
 
         if let Some(why) = core.introducer.progress.exclusion() {
             return Err(ExchangeError::SelfExcluded(why).into());
@@ -91,13 +90,16 @@ impl RaftService {
         if admitted { Ok(core) } else { Err(not_a_member(caller)) }
     }
 
+    /// Like [`Self::check_caller`], for a message that can contain entries or a state.
+    async fn check_leader(&self, caller: Caller, route: Route) -> Result<&Core, Status> {
+        let core = self.check_caller(caller, route).await?;
+        core.introducer.fence.follow(route).await.map_err(|error| stopping(&error))?;
+        Ok(core)
+    }
+
     /// Answers a vote request that must not be granted: from a replica that was removed, or that lost data. Returns
     /// `None` for any other request, which openraft has to answer.
-    fn reject_vote_request(
-        core: &Core,
-        from: u64,
-        introduced: Result<Option<u64>, ExchangeError>,
-    ) -> Option<VoteResult> {
+    fn reject_vote_request(core: &Core, from: u64, introduced: Result<u64, ExchangeError>) -> Option<VoteResult> {
         let answer = |removed_at| {
             let vote = core.raft.server_metrics().borrow_watched().vote;
             Some(Ok(vote_answer(core, &VoteResponse::new(vote, None, false), removed_at)))
@@ -106,8 +108,7 @@ impl RaftService {
         match introduced {
             Err(ExchangeError::PeerExcluded(_)) => answer(None),
             Err(refused) => Some(Err(refused.into())),
-            Ok(None) => None,
-            Ok(Some(members_at)) => {
+            Ok(members_at) => {
                 let members = Arc::clone(&core.raft.server_metrics().borrow_watched().committed_membership_config);
                 let changed = members.log_id().as_ref().map_or(0, |at| at.index);
                 // If the sender knows a later membership than this replica, it may have been added since.
@@ -158,7 +159,7 @@ impl RaftService {
     ) -> Result<AppendAnswers, Status> {
         let Some(mut first) = inbound.message().await? else { return Ok(stream::empty().boxed()) };
         let route = read_route(first.route)?;
-        let core = self.check_caller(caller, route).await?;
+        let core = self.check_leader(caller, route).await?;
         core.introducer.handle_introduction(route.from, caller.0, first.introduction.take())?;
 
         let first = read_checked_append(core, &first)?;
@@ -256,7 +257,7 @@ impl RaftService {
         let mut inbound = request.into_inner();
         let head = messages::read_snapshot_head(inbound.message().await?.unwrap_or_default())?;
         let vote = messages::read_vote(head.vote)?;
-        let core = self.check_caller(caller, read_route(head.route)?).await?;
+        let core = self.check_leader(caller, read_route(head.route)?).await?;
 
         let Ok(permit) = Arc::clone(&self.receiving).try_acquire_owned() else {
             return Err(Status::resource_exhausted("this replica is already receiving a snapshot"));

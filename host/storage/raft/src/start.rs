@@ -21,6 +21,7 @@ use wire::raft::APPEND_ENTRIES;
 
 use crate::blocking::BlockingMode;
 use crate::dial::Dialer;
+use crate::fence::Fence;
 use crate::group::{Core, Group, Inner, Leadership, Timing};
 use crate::introduce::Introducer;
 use crate::log::LogEnd;
@@ -339,11 +340,13 @@ impl UnstartedReplica {
 
     pub(crate) async fn start(self, identity: &Identity, timing: Timing) -> Result<(Core, LogEnd), StartError> {
         let watcher = Arc::new(ViewWatcher(Arc::downgrade(&self.view)));
+        let is_fenced = self.files.is_fenced();
         let OpenReplica { log, machine, log_end: end, progress } =
             self.files.start(identity.clone(), self.spool_location, self.blocking, watcher)?;
         self.view.set_machine(machine.clone());
 
-        let introducer = Introducer::new(identity, self.address, log.view(), self.dialer.clone(), progress);
+        let fence = Fence::open(machine.clone(), is_fenced).await.map_err(core_error)?;
+        let introducer = Introducer::new(identity, self.address, log.view(), self.dialer.clone(), progress, fence);
         let introducer = Arc::new(introducer);
         let network =
             Network::new(Arc::clone(&introducer), Arc::clone(machine.state_check()), self.dialer, self.blocking);

@@ -42,6 +42,7 @@ const LAST: u64 = 4;
 const PROGRESS: u64 = 5;
 const STARTS: u64 = 6;
 const EXCLUSION: u64 = 7;
+const FENCE: u64 = 8;
 
 /// Bytes of the checksum before each row. It detects disk errors and torn writes, not forgeries.
 const SUM_BYTES: usize = 8;
@@ -80,6 +81,8 @@ pub struct LogHead {
     pub progress: Vec<Progress>,
     /// Why this replica is excluded from the group; `None` if it is not.
     pub exclusion: Option<Exclusion>,
+    /// See [`LogFile::fence`].
+    pub is_fenced: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -169,6 +172,13 @@ impl LogFile {
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, EXCLUSION, exclusion)?;
         set_format(&transaction, &FileFormat::log_with_exclusion())?;
+        transaction.commit().map_err(disk_error)
+    }
+
+    /// Stores that this replica keeps out the supers that name no feature level.
+    pub fn fence(&self) -> Result<(), StoreError> {
+        let transaction = self.begin()?;
+        write_meta(&mut open_meta(&transaction)?, FENCE, &true)?;
         transaction.commit().map_err(disk_error)
     }
 
@@ -266,6 +276,7 @@ fn read_head(reader: &ReadTransaction) -> Result<LogHead, StoreError> {
         sizes: Vec::new(),
         progress: read_meta(&meta, PROGRESS)?.unwrap_or_default(),
         exclusion: read_meta(&meta, EXCLUSION)?,
+        is_fenced: read_meta(&meta, FENCE)?.unwrap_or(false),
     };
 
     let mut previous: Option<u64> = None;

@@ -1084,7 +1084,7 @@ pub mod node_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// Information that two replicas exchange in their first messages. Releases before feature level 1 do not use it.
+/// Information that two replicas exchange in their first messages.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Introduction {
     /// `host:port` of the sender's gRPC server, from its config.
@@ -1168,9 +1168,16 @@ pub struct Route {
     #[prost(uint64, tag = "2")]
     pub to: u64,
     /// The first 8 bytes of the sender's genesis, big endian. Replica ids repeat after a restore, so a replica accepts
-    /// nothing from another incarnation. 0 from releases before 0.10.0.
+    /// nothing from another incarnation.
     #[prost(fixed64, tag = "3")]
     pub incarnation: u64,
+    /// The highest feature level that the sender supports; 0 from releases before 0.16.0.
+    #[prost(uint32, tag = "4")]
+    pub level: u32,
+    /// The receiver, if the sender keeps out the releases that name no level. `to` is then 2^64 - 1, so that they refuse
+    /// the message.
+    #[prost(uint64, optional, tag = "5")]
+    pub fenced_to: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Append {
@@ -1827,7 +1834,7 @@ pub mod raft_client {
             req.extensions_mut().insert(GrpcMethod::new("pingward.v1.Raft", "Removed"));
             self.inner.unary(req, path, codec).await
         }
-        /// The leader reads a replica's clock. Releases before feature level 5 do not have this call.
+        /// The leader reads a replica's clock.
         pub async fn read_clock(
             &mut self,
             request: impl tonic::IntoRequest<super::ReadClockRequest>,
@@ -1925,7 +1932,7 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::RemovedRequest>,
         ) -> std::result::Result<tonic::Response<super::RemovedAnswer>, tonic::Status>;
-        /// The leader reads a replica's clock. Releases before feature level 5 do not have this call.
+        /// The leader reads a replica's clock.
         async fn read_clock(
             &self,
             request: tonic::Request<super::ReadClockRequest>,

@@ -213,6 +213,12 @@ impl Hub {
             return refused(RejectionCode::NotAValidator, detail);
         };
 
+        // It would audit the results of this cluster by its old rules, and dispute them.
+        if hello.level < FeatureLevel::OLDEST_LIVE {
+            let detail = "this validator's release is too old for the cluster; replace its program, and start it again";
+            return refused(RejectionCode::NotAValidator, detail.into());
+        }
+
         if !self.compare_newest_seal(node, hello).await {
             return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
         }

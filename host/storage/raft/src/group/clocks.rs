@@ -102,9 +102,9 @@ impl Inner {
             received.extend(answer.ok().map(|clock_ms| (clock_ms, Instant::now())));
         }
 
-        let current = |(clock_ms, at): (Option<u64>, Instant)| {
+        let current = |(clock_ms, at): (u64, Instant)| {
             let age_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
-            clock_ms.map_or(Reading::Unsupported, |clock_ms| Reading::Clock(clock_ms.saturating_add(age_ms)))
+            Reading::Clock(clock_ms.saturating_add(age_ms))
         };
         let mut readings: Vec<Reading> = received.into_iter().map(current).collect();
         readings.resize(voters.len(), Reading::Missing);

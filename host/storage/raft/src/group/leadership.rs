@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
-use kernel::{Command, CreateCluster, LogIndex, NodeId, StartTerm, State, Super, Term, UpdateSupers};
+use kernel::{
+    Command, CreateCluster, FeatureLevel, LogIndex, NodeId, RaiseLevel, StartTerm, State, Super, Term, UpdateSupers,
+};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use store::{EncodedCommand, Exclusion};
@@ -81,9 +83,9 @@ impl Inner {
     }
 
     /// The leader, if its last message is recent. After a restart openraft names the last known leader, even if that
-    /// super is gone.
+    /// super is gone. A replica that only replicates names none, so that its super takes part in nothing else.
     fn leader(&self, core: &Core, now: &RaftServerMetrics<Types>) -> Option<NodeId> {
-        let id = now.current_leader.filter(|_| now.vote.committed)?;
+        let id = now.current_leader.filter(|_| now.vote.committed && core.introducer.fence.is_live())?;
         let last_contact = core.introducer.contact(id).last_message;
         let is_recent = id == core.id
             || last_contact.is_some_and(|at| at.elapsed() < self.timing.election_max * LEADERLESS_TIMEOUTS);
@@ -145,7 +147,7 @@ impl Inner {
     }
 
     /// Creates the cluster if it does not exist and this super may create it. Then records this term's leader in the
-    /// state.
+    /// state, and raises a feature level at which this release does not run.
     async fn start_term(&self, core: &Core, term: Term) -> Result<(), GroupError> {
         if let Some(create_cluster) = &self.create_cluster
             && !self.read(State::is_created)
@@ -157,6 +159,16 @@ impl Inner {
         // Until the log is applied here, this super may know no time but that of its own clock.
         let now_ms = if self.read(State::is_created) { self.time.stamp().now_ms } else { 0 };
         self.propose_as_leader(core, Command::StartTerm(StartTerm { term, leader: self.key, now_ms })).await?;
+
+        // Each super has its own tail of entries to apply, so the rules can change only by an entry after them.
+        if !core.introducer.fence.is_live() {
+            if let Err(error) = core.introducer.fence.set().await {
+                let _has_failed_before = self.disk_failure.set(format!("the log cannot be written: {error}"));
+                return Err(GroupError::Stopped);
+            }
+            let raise = RaiseLevel { level: FeatureLevel::OLDEST_LIVE, now_ms: self.time.stamp().now_ms };
+            self.propose_as_leader(core, Command::RaiseLevel(raise)).await?;
+        }
 
         if !self.time.is_running() {
             self.compare_clocks(core, Answers::Majority).await;
@@ -176,7 +188,7 @@ impl Inner {
 
         let names: BTreeMap<NodeId, String> =
             self.read(|state| state.meta.seats.iter().map(|row| (row.holder.node, row.holder.name.clone())).collect());
-        // In a group that an earlier release has changed, a super that lost its disk can have two voting replicas.
+        // In a stored group that an earlier release has changed, a super that lost its disk can have two voting replicas.
         let supers: BTreeMap<NodeId, Super> = voters
             .iter()
             .filter_map(|id| members.get_node(id))

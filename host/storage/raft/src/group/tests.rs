@@ -16,6 +16,7 @@ mod copies;
 mod disk;
 mod events;
 mod failures;
+mod fence;
 mod gaps;
 mod leadership_transfer;
 mod log;

@@ -302,6 +302,13 @@ impl LogView {
         blocking.run(move || shared.file.exclude(&why).map_err(|error| io::Error::other(error_chain(&error)))).await
     }
 
+    /// Stores in the file that this replica is [fenced](crate::fence).
+    pub(crate) async fn store_fence(&self) -> io::Result<()> {
+        let shared = self.0.upgrade().ok_or_else(|| io::Error::other("the log is closed"))?;
+        let blocking = shared.blocking;
+        blocking.run(move || shared.file.fence().map_err(|error| io::Error::other(error_chain(&error)))).await
+    }
+
     /// Committed entries after an index that are in memory and on disk, at most `max`.
     pub(crate) fn committed_after(&self, index: u64, max: usize) -> Vec<RaftEntry> {
         let Some(shared) = self.0.upgrade() else { return Vec::new() };

@@ -15,7 +15,7 @@ use super::calls::*;
 use super::*;
 use crate::offer::{AcceptedOffer, ReplicaOffer};
 
-const ROUTE: Route = Route { from: 1, to: 2, incarnation: 3 };
+const ROUTE: Route = Route { from: 1, to: 2, incarnation: 3, level: 4, fenced_to: Some(5) };
 const VOTE: pb::LeaderVote = pb::LeaderVote { term: 3, replica: 1, committed: true };
 const PLACE: pb::LogPlace = pb::LogPlace { term: 3, index: 500 };
 

@@ -22,6 +22,7 @@ use wire::pb::{self, Route};
 
 use super::{Peer, snapshot};
 use crate::encoding::InvalidEntry;
+use crate::fence::{self, OLD_RELEASE};
 use crate::introduce::{ExchangeError, Introducer, WRONG_STATE};
 use crate::messages;
 use crate::types::{RaftVote, Snapshot, Types};
@@ -50,7 +51,7 @@ fn malformed(error: &Malformed) -> RPCError<Types> {
 
 impl Peer {
     fn timeout_error(&self, action: RPCTypes, within: Duration) -> RPCError<Types> {
-        RPCError::Timeout(Timeout { action, id: self.route.from, target: self.route.to, timeout: within })
+        RPCError::Timeout(Timeout { action, id: self.route.from, target: self.id, timeout: within })
     }
 
     async fn unary<T>(
@@ -74,7 +75,7 @@ impl Peer {
 
     fn handle_vote_answer(&self, mut answer: pb::VoteAnswer) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.introducer
-            .handle_introduction(self.route.to, self.key, answer.introduction.take())
+            .handle_introduction(self.id, self.key, answer.introduction.take())
             .map_err(|why| exchange_error(&why))?;
         messages::read_vote_answer(&answer).map_err(|error| malformed(&error))
     }
@@ -88,7 +89,8 @@ impl Peer {
     /// The error for a failed call. Records the reason if the other side refuses to take part.
     fn call_error(&self, status: &Status) -> RPCError<Types> {
         if status.code() == Code::FailedPrecondition {
-            self.introducer.record_refusal(self.route.to, status.message(), status.details() == WRONG_STATE);
+            let why = if fence::is_from_old_release(status) { OLD_RELEASE } else { status.message() };
+            self.introducer.record_refusal(self.id, why, status.details() == WRONG_STATE);
         }
         unreachable_error(status)
     }
@@ -160,7 +162,7 @@ impl RaftNetworkV2<Types> for Peer {
             self.handle_vote_answer(self.unary(RPCTypes::Vote, option.hard_ttl(), client.vote(request)).await?)?;
         if answer.vote_granted {
             let vote = store::LogPosition { term: rpc.vote.leader_id.term, index: 0 };
-            self.introducer.progress.record_acknowledged(self.route.to, vote);
+            self.introducer.progress.record_acknowledged(self.id, vote);
         }
         Ok(answer)
     }
@@ -172,7 +174,7 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         let request = self.build_vote_request(&rpc)?;
         let mut client = self.client.clone();
-        let _open = self.rivals.ask(self.route.to, rpc.last_log_id);
+        let _open = self.rivals.ask(self.id, rpc.last_log_id);
         self.handle_vote_answer(self.unary(RPCTypes::Vote, option.hard_ttl(), client.pre_vote(request)).await?)
     }
 
@@ -299,7 +301,7 @@ impl Answers<'_> {
     }
 
     fn read(&mut self, mut answer: pb::Appended) -> Result<AppendResult<Types>, RPCError<Types>> {
-        let to = self.peer.route.to;
+        let to = self.peer.id;
         let introducer: &Introducer = &self.peer.introducer;
         if std::mem::take(&mut self.is_first) {
             let introduced = introducer.handle_introduction(to, self.peer.key, answer.introduction.take());

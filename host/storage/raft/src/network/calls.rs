@@ -25,6 +25,7 @@ use wire::raft::ChangeRequest;
 
 use super::{CHANNELS, Connecting, Lane, client, endpoint, tonic_connector};
 use crate::dial::Dialer;
+use crate::fence;
 use crate::messages::calls::{self as convert, ChangeResult, LeaderAnswer};
 use crate::offer::{AcceptedOffer, ReplicaOffer};
 use crate::propose::ProposeResult;
@@ -89,8 +90,8 @@ struct ChannelKey {
 }
 
 impl ChannelKey {
-    const fn of(route: Route, to: &Replica) -> Self {
-        Self { replica: route.to, node: to.key, only_listed_address: false }
+    fn of(route: Route, to: &Replica) -> Self {
+        Self { replica: fence::receiver(route), node: to.key, only_listed_address: false }
     }
 }
 
@@ -144,17 +145,13 @@ impl Calls {
         check_answer(to, convert::read_index_answer(answer))
     }
 
-    /// Reads a replica's clock, ms since 1970; `None` if its release does not report it.
-    pub(crate) async fn read_clock(
-        &self,
-        route: Route,
-        to: &Replica,
-        deadline: Instant,
-    ) -> Result<Option<u64>, CallError> {
+    /// Reads a replica's clock, ms since 1970.
+    pub(crate) async fn read_clock(&self, route: Route, to: &Replica, deadline: Instant) -> Result<u64, CallError> {
         let message = pb::ReadClockRequest { route: Some(route) };
         let key = ChannelKey::of(route, to);
 
-        self.call(key, to, deadline, |client| request_clock(client, message)).await
+        let answer = self.call(key, to, deadline, |mut client| async move { client.read_clock(message).await }).await?;
+        Ok(answer.clock_ms)
     }
 
     /// Forwards a membership change to the leader.
@@ -172,7 +169,7 @@ impl Calls {
         check_answer(to, convert::read_change_answer(answer))
     }
 
-    /// Notifies a replica that the entry `at` removed it. Releases before feature level 1 reject the call.
+    /// Notifies a replica that the entry `at` removed it.
     pub(crate) async fn notify_removed(
         &self,
         route: Route,
@@ -286,18 +283,6 @@ impl Calls {
 
 fn not_connected() -> Connecting {
     Box::pin(async { Err(io::ErrorKind::NotConnected.into()) })
-}
-
-/// Asks a replica for its clock. The answer is `None` if its release lacks the call.
-async fn request_clock(
-    mut client: RaftClient<Channel>,
-    message: pb::ReadClockRequest,
-) -> Result<tonic::Response<Option<u64>>, Status> {
-    match client.read_clock(message).await {
-        Ok(response) => Ok(response.map(|answer| Some(answer.clock_ms))),
-        Err(status) if status.code() == tonic::Code::Unimplemented => Ok(tonic::Response::new(None)),
-        Err(status) => Err(status),
-    }
 }
 
 fn check_answer<T>(to: &Replica, answer: Result<T, Malformed>) -> Result<T, CallError> {

@@ -73,7 +73,7 @@ async fn send_or_pause(
 ) -> Result<RaftVote, TransferError> {
     let began = Instant::now();
     let index = snapshot.meta.last_log_id.as_ref().map_or(0, |last| last.index);
-    let mut transfer = peer.transfers.begin(peer.route.to, index);
+    let mut transfer = peer.transfers.begin(peer.id, index);
 
     let answer = call(peer, vote, snapshot, &mut transfer, within).await;
     let bytes = transfer.sent_bytes();
@@ -92,7 +92,7 @@ async fn send_or_pause(
         tracing::warn!(to = %peer.key, bytes, %error, retry_in_s = pause.as_secs(), "sending a snapshot failed");
         // Dropping the earlier entry later would remove the new one.
         peer.snapshot_failure = None;
-        peer.snapshot_failure = Some(peer.transfers.show_failure(peer.route.to, error.to_string()).into());
+        peer.snapshot_failure = Some(peer.transfers.show_failure(peer.id, error.to_string()).into());
         sleep(pause).await;
     }
     answer

@@ -48,6 +48,7 @@ fn changes_survive_reopening() {
         let changes =
             [LogChange::Purge(place(1, 3)), LogChange::Truncate(Some(6)), more, LogChange::Progress(vec![known])];
         log.write(&changes, Some(place(2, 7)), Some(place(2, 8))).unwrap();
+        log.fence().unwrap();
     }
 
     let (log, head) = LogFile::open(&disk).unwrap();
@@ -61,7 +62,10 @@ fn changes_survive_reopening() {
     let vote = Some(vote);
     let progress = vec![known];
     let exclusion = None;
-    assert_eq!(head, LogHead { identity, vote, committed, purged, first, last, sizes, progress, exclusion });
+    assert_eq!(
+        head,
+        LogHead { identity, vote, committed, purged, first, last, sizes, progress, exclusion, is_fenced: true }
+    );
 
     assert_eq!(log.read(0, u64::MAX, 1 << 20).unwrap(), expected);
     assert_eq!(log.read(5, 7, 1 << 20).unwrap(), expected[1..3]);

@@ -166,22 +166,9 @@ async fn a_super_of_another_cluster_declines_an_offer() {
     assert_eq!(first.group.members().unwrap().len(), 1);
 }
 
-/// Sends a vote request to a replica, and returns whether the vote was granted.
 async fn request_vote(network: &Arc<TestNetwork>, by: u8, of: &Node, from: u64, to: u64) -> Result<bool, tonic::Code> {
-    let connector = rig::TestConnector { me: key(by), network: Arc::clone(network) };
-    let replica = store::Replica { key: of.key(), address: of.setup.address(), name: String::new() };
-    let mut io = Some(in_time(connector.connect(&replica, Lane::Calls)).await.unwrap());
-    let connect = tower::service_fn(move |_: tonic::codegen::http::Uri| {
-        let io = io.take();
-        async move { io.map(hyper_util::rt::TokioIo::new).ok_or(std::io::Error::other("once")) }
-    });
-    let channel = tonic::transport::Endpoint::from_static("http://x").connect_with_connector(connect).await.unwrap();
-
-    let route = wire::pb::Route { from, to, incarnation: 0 };
-    let vote = wire::pb::LeaderVote { term: 99, replica: from, committed: false };
-    let request = wire::pb::VoteRequest { route: Some(route), vote: Some(vote), hand_over: true, ..Default::default() };
-    let answer = wire::pb::raft_client::RaftClient::new(channel).vote(request).await;
-    answer.map(|answer| answer.into_inner().granted).map_err(|status| status.code())
+    let route = rig::route(from, to, kernel::FeatureLevel::NEWEST);
+    rig::request_vote(network, by, of, route).await.map_err(|status| status.code())
 }
 
 #[tokio::test(start_paused = true)]

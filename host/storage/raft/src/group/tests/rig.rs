@@ -19,6 +19,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 use tonic::transport::server::Connected;
+use wire::pb;
 
 use crate::{BlockingMode, Caller, Connecting, Connector, Group, GroupOptions, Io, Lane, LogRetention, Roster, Timing};
 
@@ -456,4 +457,27 @@ pub(crate) async fn leader(nodes: &[Node]) -> usize {
 
 pub(crate) fn connector(network: &Arc<TestNetwork>, setup: &SuperSetup) -> Arc<dyn Connector> {
     Arc::new(TestConnector { me: setup.key(), network: Arc::clone(network) })
+}
+
+/// The route of a sender that names this level, and is not fenced.
+pub(crate) fn route(from: u64, to: u64, level: FeatureLevel) -> pb::Route {
+    let incarnation = u64::from_be_bytes(*cluster().genesis.0.first_chunk().unwrap());
+    pb::Route { from, to, incarnation, level: level.0, fenced_to: None }
+}
+
+/// Sends a vote request with the key of the super `by`, and returns whether the vote was granted.
+pub(crate) async fn request_vote(
+    network: &Arc<TestNetwork>,
+    by: u8,
+    of: &Node,
+    route: pb::Route,
+) -> Result<bool, tonic::Status> {
+    let replica = Replica { key: of.key(), address: of.setup.address(), name: String::new() };
+    let channel = crate::connect(connector(network, &SuperSetup::new(by)), &replica, Lane::Calls);
+
+    let vote = Some(pb::LeaderVote { term: 99, replica: route.from, committed: false });
+    let introduction = Some(pb::Introduction { address: SuperSetup::new(by).address(), ..Default::default() });
+    let request = pb::VoteRequest { route: Some(route), vote, hand_over: true, introduction, last: None };
+    let answer = in_time(pb::raft_client::RaftClient::new(channel).vote(request)).await;
+    answer.map(|answer| answer.into_inner().granted)
 }

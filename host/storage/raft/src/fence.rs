@@ -1,0 +1,91 @@
+//! Keeps supers of old releases out of a group whose leader raises the feature level without asking them.
+//!
+//! An old super would apply the raise, continue with its own rules, and so store a wrong state. It names no level in its
+//! messages, but neither does the previous release, which must work beside this one. So only a *fenced* replica refuses
+//! such supers. A replica is fenced from the moment at which
+//! - it starts with a stored cluster below [`FeatureLevel::OLDEST_LIVE`],
+//! - it is about to raise a cluster to that level, or
+//! - it follows a fenced leader.
+//!
+//! Invariant: no entry reaches an old super from a replica that is fenced or below that level. Such a replica addresses
+//! its messages to [`NO_REPLICA`], which every old release refuses, and names the receiver in another field.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use kernel::{FeatureLevel, State};
+use tonic::Status;
+use wire::pb::Route;
+
+use crate::machine::Machine;
+
+const NO_REPLICA: u64 = u64::MAX;
+
+/// The logs of both supers show this text.
+pub(crate) const OLD_RELEASE: &str = "a super of this group runs a release before 0.16.0, which the others no longer \
+     accept; stop it, replace its program, and start it again with its data";
+
+#[derive(Debug)]
+pub(crate) struct Fence {
+    machine: Machine,
+    is_set: AtomicBool,
+    /// A level never falls, so the state needs no lock once this is true.
+    is_live: AtomicBool,
+}
+
+impl Fence {
+    /// The fence of a replica that starts. `is_stored` says whether its log is marked as fenced.
+    pub(crate) async fn open(machine: Machine, is_stored: bool) -> io::Result<Self> {
+        let fence = Self { machine, is_set: is_stored.into(), is_live: false.into() };
+        if fence.machine.read(State::is_created) && !fence.is_live() {
+            fence.set().await?;
+        }
+        Ok(fence)
+    }
+
+    /// Whether the state has reached [`FeatureLevel::OLDEST_LIVE`]. Until then, this replica only replicates.
+    pub(crate) fn is_live(&self) -> bool {
+        if !self.is_live.load(Ordering::Acquire)
+            && self.machine.read(|state| state.meta.level) >= FeatureLevel::OLDEST_LIVE
+        {
+            self.is_live.store(true, Ordering::Release);
+        }
+        self.is_live.load(Ordering::Acquire)
+    }
+
+    /// Sets the fence for good, because an old super may still run after a restart of this one.
+    pub(crate) async fn set(&self) -> io::Result<()> {
+        if !self.is_set.load(Ordering::Acquire) {
+            self.machine.log().store_fence().await?;
+            self.is_set.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Takes over the fence of the leader that has sent a message.
+    pub(crate) async fn follow(&self, leader: Route) -> io::Result<()> {
+        if leader.fenced_to.is_some() { self.set().await } else { Ok(()) }
+    }
+
+    pub(crate) fn refuses(&self, sender: Route) -> bool {
+        self.is_set.load(Ordering::Acquire) && FeatureLevel(sender.level) < FeatureLevel::OLDEST_LIVE
+    }
+
+    /// The route for a message of this replica.
+    pub(crate) fn protect(&self, route: Route) -> Route {
+        if self.is_set.load(Ordering::Acquire) || !self.is_live() {
+            return Route { to: NO_REPLICA, fenced_to: Some(route.to), ..route };
+        }
+        route
+    }
+}
+
+/// The replica for which a message is meant.
+pub(crate) fn receiver(route: Route) -> u64 {
+    route.fenced_to.unwrap_or(route.to)
+}
+
+/// Whether an old release has refused a message. Its answer repeats the id of the replica, and has no code of its own.
+pub(crate) fn is_from_old_release(refusal: &Status) -> bool {
+    refusal.message().ends_with(&NO_REPLICA.to_string())
+}
