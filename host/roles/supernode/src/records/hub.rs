@@ -216,7 +216,7 @@ impl Hub {
         // It would audit the results of this cluster by its old rules, and dispute them.
         if hello.level < FeatureLevel::OLDEST_LIVE {
             let detail = "this validator's release is too old for the cluster; replace its program, and start it again";
-            return refused(RejectionCode::NotAValidator, detail.into());
+            return refused(RejectionCode::Refused, detail.into());
         }
 
         if !self.compare_newest_seal(node, hello).await {

@@ -160,6 +160,10 @@ impl Inner {
         let now_ms = if self.read(State::is_created) { self.time.stamp().now_ms } else { 0 };
         self.propose_as_leader(core, Command::StartTerm(StartTerm { term, leader: self.key, now_ms })).await?;
 
+        if !self.time.is_running() {
+            self.compare_clocks(core, Answers::Majority).await;
+        }
+
         // Each super has its own tail of entries to apply, so the rules can change only by an entry after them.
         if !core.introducer.fence.is_live() {
             if let Err(error) = core.introducer.fence.set().await {
@@ -170,9 +174,6 @@ impl Inner {
             self.propose_as_leader(core, Command::RaiseLevel(raise)).await?;
         }
 
-        if !self.time.is_running() {
-            self.compare_clocks(core, Answers::Majority).await;
-        }
         self.update_supers(core, true).await
     }
 
