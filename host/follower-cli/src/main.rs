@@ -138,19 +138,33 @@ impl Command {
 }
 
 #[cfg(test)]
-#[path = "../../cli/src/commands/spellings.rs"]
-mod spellings;
-
-#[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use super::*;
 
+    /// The tests of the rules for all commands walk only those of `pingward`.
     #[test]
-    fn the_list_of_spellings_equals_its_snapshot() {
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/commands.txt");
-        test_support::assert_snapshot("snapshots", &file, &spellings::spellings(&Cli::command()));
+    fn every_command_and_option_is_in_the_help_of_the_full_program() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/snapshots/help.txt");
+        let snapshot = std::fs::read_to_string(file).unwrap();
+        // The snapshot shows these only for the first command that has them.
+        let shared = ["config", "api", "token-file", "read", "output"];
+
+        let mut commands = vec![(String::from("pingward"), Cli::command())];
+        while let Some((path, command)) = commands.pop() {
+            let heading = format!("$ {path} --help\n");
+            let (_, rest) = snapshot.split_once(&heading).unwrap_or_else(|| panic!("`{path}` does not exist"));
+            let help = rest.split("\n$ pingward ").next().unwrap();
+
+            let options = command.get_arguments().filter(|it| !it.is_hide_set()).filter_map(clap::Arg::get_long);
+            for option in options.filter(|option| !shared.contains(option)) {
+                assert!(help.contains(&format!("--{option}")), "`{path}` has no --{option}");
+            }
+            for inner in command.get_subcommands() {
+                commands.push((format!("{path} {}", inner.get_name()), inner.clone()));
+            }
+        }
     }
 
     #[test]

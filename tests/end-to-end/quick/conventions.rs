@@ -200,13 +200,3 @@ fn errors(output: &Output) -> String {
 fn assert_none(findings: &[String]) {
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
 }
-
-#[test]
-fn the_program_of_followers_has_no_argument_of_its_own() {
-    let read = |program| std::fs::read_to_string(cluster::kit::repository().join(program)).unwrap();
-    let all = read("host/cli/snapshots/commands.txt");
-    for line in read("host/follower-cli/snapshots/commands.txt").lines() {
-        let line = line.replacen("pingward-follower", "pingward", 1);
-        assert!(all.lines().any(|known| known == line), "{line}");
-    }
-}

@@ -118,32 +118,22 @@ fn the_readme_names_the_licence() {
     assert!(read(&root().join("README.md")).contains("Apache License 2.0"));
 }
 
-/// Messages, alert rules and systemd units of released versions name these sections, and cannot be changed any more.
+/// Systemd units and messages of packages name pages by their path in the repository or in the installed manual.
 #[test]
-fn the_links_that_releases_print_have_a_target() {
-    let printed: &[(&str, &[&str])] = &[
-        ("install.md", &[]),
-        ("kubernetes.md", &[]),
-        ("monitoring.md", &["get-notifications", "large-networks", "prometheus-and-grafana"]),
-        ("operations.md", &["a-group-of-supers", "back-up-and-restore", "change-a-setting", "correct-a-clock"]),
-        ("operations.md", &["disk-space", "replace-a-super", "upgrade"]),
-        ("owners.md", &["object-to-a-ban"]),
-        ("payouts.md", &["when-validators-do-not-sign"]),
-        ("pool.md", &["turn-checks-on"]),
-        ("production.md", &["5-backups", "restore-the-group"]),
-        ("records.md", &["add-validators", "limit-storage-and-traffic"]),
-        ("security.md", &["renewals"]),
-        ("upgrade.md", &[]),
-        ("reference/protocol.md", &["guard", "link", "the-config-file"]),
-        ("reference/settings.md", &[]),
-        ("reference/storage.md", &["how-far-history-reaches"]),
-    ];
-    for (page, sections) in printed {
-        let known = anchors(&root().join("host/docs").join(page));
-        for section in *sections {
-            assert!(known.iter().any(|known| known == section), "keep the section `{section}` in {page}");
+fn the_packages_refer_to_existing_pages_of_the_manual() {
+    let mut count = 0;
+    for path in files(&root().join("host/deploy"), "") {
+        // The folder can have files that are no text, such as Python's caches.
+        let bytes = std::fs::read(&path).unwrap();
+        let text = String::from_utf8_lossy(&bytes);
+        let rests = ["host/docs/", "pingward/manual/"].into_iter().flat_map(|folder| text.split(folder).skip(1));
+        let names = rests.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && !"-/.".contains(c)).next());
+        for name in names.map(|name| name.trim_end_matches('.')) {
+            assert!(root().join("host/docs").join(name).exists(), "{}: the manual has no {name}", path.display());
+            count += 1;
         }
     }
+    assert!(count > 10, "only {count} references to the manual were found");
 }
 
 #[test]

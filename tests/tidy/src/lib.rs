@@ -2,6 +2,8 @@
 #![forbid(unsafe_code)]
 
 #[cfg(test)]
+mod features;
+#[cfg(test)]
 mod gates;
 #[cfg(test)]
 mod imports;

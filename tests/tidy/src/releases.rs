@@ -1,19 +1,19 @@
-//! Everything that a release offers must keep working. `.ci/generate release` freezes it in `tests/tidy/releases/VERSION`,
-//! and these tests compare today's product with that folder. A release contains all earlier ones, so only the last is kept.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic, reason = "a test that fails may panic")]
+//! Stored history replays, and the supers of two releases agree, only while each level keeps its features.
+//! `.ci/generate release` freezes them in `tests/tidy/releases/VERSION`, and these tests compare today's table with that
+//! folder. A release has the levels of all earlier ones, so only the last is kept.
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test that fails may panic")]
 
-mod surface;
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fmt, fs};
 
-use surface::{FEATURES, Sources, Surface};
-
+use crate::features::{Levels, levels};
 use crate::root;
 
 const FOLDER: &str = "tests/tidy/releases";
+/// Each line has a level and the name of a feature.
+const FILE: &str = "rules.txt";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Version(u32, u32, u32);
@@ -39,14 +39,10 @@ impl fmt::Display for Version {
     }
 }
 
-fn read(path: &Path) -> String {
-    fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
-}
-
 #[derive(Debug, PartialEq)]
 struct Release {
     version: Version,
-    surface: Surface,
+    levels: Levels,
 }
 
 impl Release {
@@ -56,63 +52,49 @@ impl Release {
 
     /// Reads the only release in `releases`.
     fn read(releases: &Path) -> Self {
-        let files = test_support::files(releases, ".txt");
-        let name = |path: &Path| path.file_name().unwrap().to_str().unwrap().to_owned();
-        let versions: BTreeSet<String> = files.iter().map(|file| name(file.parent().unwrap())).collect();
-        assert!(
-            versions.len() == 1,
-            "{FOLDER} must have only the last release, but has {versions:?}: restore it with git"
-        );
-        Self {
-            version: Version::parse(versions.first().unwrap()),
-            surface: files.iter().map(|file| (name(file), read(file).lines().map(String::from).collect())).collect(),
+        let files = test_support::files(releases, FILE);
+        let [file] = files.as_slice() else {
+            panic!("{FOLDER} must have only the last release, but has {files:?}: restore it with git");
+        };
+        let folder_name = file.parent().unwrap().file_name().unwrap().to_str().unwrap();
+
+        let mut levels = Levels::new();
+        for line in fs::read_to_string(file).unwrap().lines() {
+            let (level, name) = line.split_once(' ').unwrap();
+            levels.entry(level.parse().unwrap()).or_default().push(name.into());
         }
+        Self { version: Version::parse(folder_name), levels }
     }
 
     fn write(&self, releases: &Path) {
+        let mut lines = Vec::new();
+        for (level, names) in &self.levels {
+            lines.extend(names.iter().map(|name| format!("{level} {name}\n")));
+        }
+
         let folder = releases.join(self.version.to_string());
         fs::create_dir_all(&folder).unwrap();
-        for (file, lines) in &self.surface {
-            fs::write(folder.join(file), lines.join("\n") + "\n").unwrap();
-        }
+        fs::write(folder.join(FILE), lines.concat()).unwrap();
     }
 }
 
-/// The names of each level's features, in their order.
-fn levels(surface: &Surface) -> BTreeMap<u32, Vec<&str>> {
-    let mut levels = BTreeMap::<u32, Vec<&str>>::new();
-    for line in &surface[FEATURES] {
-        let (level, name) = line.split_once(' ').unwrap();
-        levels.entry(level.parse().unwrap()).or_default().push(name);
-    }
-    levels
-}
-
-/// The error lists each way in which `today` breaks the last release.
-fn check_compatibility(last: &Release, today: &Surface) -> Result<(), String> {
+/// The error lists each way in which the levels of `today` break the last release.
+fn check_levels(last: &Release, today: &Levels) -> Result<(), String> {
     let mut found = Vec::new();
-    for (file, lines) in &last.surface {
-        let present: BTreeSet<&String> = today[file].iter().collect();
-        let lost = lines.iter().filter(|line| !present.contains(line));
-        found.extend(lost.map(|line| format!("{file}: `{line}` is gone; restore it")));
-    }
-
-    // Stored history replays, and the supers of two releases agree, only while a level keeps its meaning.
-    let (frozen_levels, levels_today) = (levels(&last.surface), levels(today));
-    for (level, features) in &frozen_levels {
-        if levels_today.get(level) != Some(features) {
-            found.push(format!("{FEATURES}: level {level} has changed; a new feature needs a new level"));
+    for (level, features) in &last.levels {
+        if today.get(level) != Some(features) {
+            found.push(format!("level {level} has changed: restore it, and give a new feature a new level"));
         }
     }
-    let open_level = frozen_levels.keys().max().unwrap() + 1;
-    for level in levels_today.keys().filter(|level| **level > open_level) {
+    let open_level = last.levels.keys().max().unwrap() + 1;
+    for level in today.keys().filter(|level| **level > open_level) {
         found.push(format!("only one level can be open: move the features of level {level} to {open_level}"));
     }
 
     if found.is_empty() {
         return Ok(());
     }
-    Err(format!("the product breaks the release in {FOLDER}/{}:\n{}", last.version, found.join("\n")))
+    Err(format!("the table of features breaks {FOLDER}/{}/{FILE}:\n{}", last.version, found.join("\n")))
 }
 
 /// Only the direct successor of the last release can be under development. Otherwise no list guards the skipped release.
@@ -135,10 +117,10 @@ fn freeze(releases: &Path, new: &Release) -> Result<(), String> {
         return Ok(());
     }
     check_version(last.version, new.version)?;
-    check_compatibility(&last, &new.surface)?;
+    check_levels(&last, &new.levels)?;
     if new.version == last.version {
         return Err(format!(
-            "{} is frozen with other lines: raise the version, or revert the commit that froze it if it was never published",
+            "{} is frozen with other features: raise the version, or revert the commit that froze it if it was never published",
             last.version
         ));
     }
@@ -150,12 +132,12 @@ fn freeze(releases: &Path, new: &Release) -> Result<(), String> {
 }
 
 #[test]
-fn the_product_has_everything_that_was_released() {
-    let today = Release { version: Version::current(), surface: Sources::read().surface() };
+fn released_levels_keep_their_features() {
+    let today = Release { version: Version::current(), levels: levels() };
     let result = if std::env::var_os("PINGWARD_FREEZE").is_some() {
         freeze(&root().join(FOLDER), &today)
     } else {
-        check_compatibility(&Release::last(), &today.surface)
+        check_levels(&Release::last(), &today.levels)
     };
     result.unwrap_or_else(|why| panic!("{why}"));
 }

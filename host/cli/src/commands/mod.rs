@@ -8,8 +8,6 @@ mod operator;
 mod pool;
 mod read;
 #[cfg(test)]
-mod spellings;
-#[cfg(test)]
 mod tests;
 
 use std::process::ExitCode;

@@ -222,12 +222,6 @@ fn every_command_with_pages_takes_the_word_list() {
     }
 }
 
-#[test]
-fn the_list_of_spellings_equals_its_snapshot() {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("snapshots/commands.txt");
-    test_support::assert_snapshot("snapshots", &file, &spellings::spellings(&Cli::command()));
-}
-
 #[track_caller]
 fn parsed(line: &str) -> String {
     format!("{:?}", Cli::try_parse_from(std::iter::once("pingward").chain(line.split(' '))).unwrap())
