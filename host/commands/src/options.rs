@@ -3,7 +3,6 @@
 pub mod confirm;
 pub mod connection;
 pub mod duration;
-mod log_aliases;
 mod log_filter;
 mod log_writer;
 pub mod logs;

@@ -85,7 +85,7 @@ pub struct SignOptions {
     #[arg(long, value_name = "FILE", help_heading = "Signing offline")]
     sign_only: Option<PathBuf>,
     /// Time within which the file must be submitted: at most 24h, for approvals 7d; the default is an hour less
-    #[arg(long = "valid-for", alias = "valid", value_name = "DURATION", value_parser = duration_ms, requires = "sign_only", help_heading = "Signing offline")]
+    #[arg(long = "valid-for", value_name = "DURATION", value_parser = duration_ms, requires = "sign_only", help_heading = "Signing offline")]
     valid: Option<u64>,
     /// Use no network, and this machine's clock: the `cluster` of `pingward status`. Nodes then need their whole keys
     #[arg(long, value_name = "ID#GENESIS", value_parser = cluster_id, requires = "sign_only", help_heading = "Signing offline")]

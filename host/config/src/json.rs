@@ -55,7 +55,7 @@ impl ConfigInput {
     }
 
     /// Like [`Self::parse`], for JSON only.
-    pub fn from_json(json: &str) -> Result<Self, JsonError> {
+    fn from_json(json: &str) -> Result<Self, JsonError> {
         let input = Self(parse_json(json)?);
         // A value that is invalid in both uses is reported now, while the caller knows where the text came from.
         input.apply_to("{}")?;

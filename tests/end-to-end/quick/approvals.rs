@@ -3,7 +3,7 @@
 use cluster::kit::{Site, get, run_err, run_ok, start_super, until, until_event, wait_for_round};
 use serde_json::Value;
 
-const STRICT: &str = r#"builtin:ban-strikes --config {"ban_rounds":77}"#;
+const STRICT: &str = r#"builtin:ban-strikes --policy-config {"ban_rounds":77}"#;
 
 #[test]
 fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
@@ -27,8 +27,9 @@ fn a_policy_and_a_rollback_wait_for_two_of_three_approvers() {
 
     let staged: Value = serde_json::from_str(&run(&format!("policy stage ban {STRICT} --wait -o json"))).unwrap();
     let digest = staged["digest"].as_str().unwrap();
-    let error =
-        refused(&format!("policy approve ban builtin:ban-strikes --config {{\"ban\":9}} --key alice.key --api {api}"));
+    let error = refused(&format!(
+        "policy approve ban builtin:ban-strikes --policy-config {{\"ban\":9}} --key alice.key --api {api}"
+    ));
     assert!(error.contains(r#"another config, {"ban_rounds":77}"#), "{error}");
     let error = refused(&format!("policy approve ban {STRICT} --key node.key --api {api}"));
     assert!(error.contains("not_an_approver"), "{error}");

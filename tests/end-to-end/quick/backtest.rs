@@ -68,7 +68,7 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     wait_for_rounds(&site.api, 1);
 
     let (mild, last) = (r#"{"warn":99,"suspend":99,"ban":99}"#, last_round(&site.api));
-    let until = format!("--until={last}");
+    let until = format!("--to={last}");
     let result = backtest(&site.folder, &["builtin:ban-strikes", &format!("builtin:ban-strikes={mild}"), &until]);
     let [real, same, milder] =
         [&result["baseline"], &result["candidates"][0], &result["candidates"][1]].map(|entry| &entry["with_guard"]);
@@ -79,7 +79,8 @@ fn policies_are_tried_on_the_rounds_and_records_of_a_super() {
     assert!(milder["changes"]["spared"].as_u64() > Some(0) && milder["unseen_ms"].as_u64() > Some(0), "{result}");
 
     let file = repository_file("plugins/prebuilt/ban-strikes.wasm");
-    let text = site.run_ok(&["policy", "stage", "ban", &file, "--config", mild, "--dry-run", "--since=3", &until]);
+    let text =
+        site.run_ok(&["policy", "stage", "ban", &file, "--policy-config", mild, "--dry-run", "--from=3", &until]);
     assert!(text.contains(&format!("(3 to {last})")) && text.contains("+ unknown"), "{text}");
 
     let result = backtest(&site.folder, &[r#"builtin:sign-basic={"max_bytes":4}"#]);
@@ -114,7 +115,7 @@ fn thresholds_of_a_policy_are_compared_on_the_stored_results_of_checks() {
     .to_string();
 
     let [mild, strict] = [r#"{"grace":7}"#, r#"{"max_lag":6}"#].map(|config| format!("{file}={config}"));
-    let result = backtest(&site.folder, &[&mild, &strict, "--since", &round, "--until", &round]);
+    let result = backtest(&site.folder, &[&mild, &strict, "--from", &round, "--to", &round]);
     let points = [0, 1].map(|at| result["candidates"][at]["with_guard"]["points"].as_i64());
     assert_eq!(points, [Some(300), Some(200)], "{result}");
 

@@ -56,21 +56,43 @@ fn captured_round_gives_the_same_decisions() {
     assert!(output.contains("1 case, all as expected"), "{output}");
     // With another config, the results differ.
     let config = r#"{"warn":100,"suspend":200,"ban":300,"ban_rounds":6}"#;
-    let (code, _) = run_err(&site.folder, &["policy", "test", &ban, "--cases", &name, "--config", config]);
+    let (code, _) = run_err(&site.folder, &["policy", "test", &ban, "--cases", &name, "--policy-config", config]);
     assert_eq!(code, 1);
     // Capturing the same round again does not create another file. An explicitly named file is never overwritten.
     site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number]);
     assert!(!site.folder.join(format!("ban-round-{number}-2.toml")).exists());
     let (code, stderr) =
-        run_err(&site.folder, &["policy", "capture", "--slot", "ban", "--round", &number, "--out", &name]);
+        run_err(&site.folder, &["policy", "capture", "--slot", "ban", "--round", &number, "--out-file", &name]);
     assert!(code == 1 && stderr.contains("exists already"), "{code}: {stderr}");
 
     // Capture three rounds of the reward slot, and one of two members in a round of the ban slot.
     let from = called_round.saturating_sub(2).to_string();
-    site.run_ok(&["policy", "capture", "--slot", "reward", "--round", &from, "--rounds", "3", "--out", "three.toml"]);
+    site.run_ok(&[
+        "policy",
+        "capture",
+        "--slot",
+        "reward",
+        "--round",
+        &from,
+        "--rounds",
+        "3",
+        "--out-file",
+        "three.toml",
+    ]);
     let output = run_ok(&site.folder, &["policy", "test", &reward, "--cases", "three.toml"]);
     assert!(output.contains("3 cases, all as expected"), "{output}");
-    site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number, "--nodes", "victim", "--out", "one.toml"]);
+    site.run_ok(&[
+        "policy",
+        "capture",
+        "--slot",
+        "ban",
+        "--round",
+        &number,
+        "--nodes",
+        "victim",
+        "--out-file",
+        "one.toml",
+    ]);
     assert!(read(&site.folder, "one.toml").contains("This case has 1 of 2 members"));
     run_ok(&site.folder, &["policy", "test", &ban, "--cases", "one.toml"]);
 }
@@ -91,7 +113,18 @@ fn random_bytes_differ_between_rounds_and_every_tool_repeats_them() {
         serde_json::from_str(&site.run_ok(&[command, &["-o", "json"]].concat())).unwrap()
     };
 
-    site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &first, "--rounds", "8", "--out", "draws.toml"]);
+    site.run_ok(&[
+        "policy",
+        "capture",
+        "--slot",
+        "ban",
+        "--round",
+        &first,
+        "--rounds",
+        "8",
+        "--out-file",
+        "draws.toml",
+    ]);
     let cases = read(&site.folder, "draws.toml");
     let draws: BTreeSet<&str> = cases.lines().filter(|line| line.starts_with("expect.strikes")).collect();
     assert!(draws.len() > 1, "{cases}");
@@ -105,7 +138,7 @@ fn random_bytes_differ_between_rounds_and_every_tool_repeats_them() {
     let config = r#"{"copy":true}"#;
     let dry_run = json(&["policy", "stage", "ban", "--policy-config", config, "--dry-run"]);
     assert_eq!(dry_run["differences"]["rounds_otherwise"], 0, "{dry_run}");
-    let backtest = json(&["policy", "backtest", &format!("{lottery}={config}"), "--since", &first]);
+    let backtest = json(&["policy", "backtest", &format!("{lottery}={config}"), "--from", &first]);
     let [active, copy] = [&backtest["baseline"], &backtest["candidates"][0]].map(|run| &run["with_guard"]["warnings"]);
     assert!(active.is_u64() && active == copy, "{backtest}");
 }
@@ -135,13 +168,13 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     // The list may have only the latest faults.
     assert_eq!(slot_of_round(&site.api, round_in_hint(&listed), "ban")["fault"]["kind"], "trap", "{listed}");
     until("the fault's event", || {
-        let events = run_ok(&site.folder, &["events", "--api", &site.api, "--last", "200"]);
+        let events = run_ok(&site.folder, &["events", "--api", &site.api, "--limit", "200"]);
         events.contains(&format!("--round {number}`")).then_some(())
     });
     wait_for_round(&site.api, number.parse::<u64>().unwrap() + 1);
 
     // Without `--component`, the case contains all members. With it, only the members that cause the fault.
-    let stdout = site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number, "--out", "all.toml"]);
+    let stdout = site.run_ok(&["policy", "capture", "--slot", "ban", "--round", &number, "--out-file", "all.toml"]);
     assert!(stdout.contains("3 members, the policy failed: trap: "), "{stdout}");
     let output = run_ok(&site.folder, &["policy", "test", &misbehave, "--cases", "all.toml"]);
     assert!(output.contains("failed as expected") && output.contains("the rule fell over member 3"), "{output}");
@@ -154,7 +187,7 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
         &number,
         "--component",
         &misbehave,
-        "--out",
+        "--out-file",
         "least.toml",
     ]);
     assert!(stdout.contains("alone causes the fault"), "{stdout}");
@@ -165,7 +198,8 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     let (code, stderr) = run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml"]);
     assert!(code == 1 && stderr.contains("unknown key `act`") && stderr.contains("--policy-config '{}'"), "{stderr}");
     // With a working policy the case fails, because it expects the fault.
-    let (code, _) = run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml", "--config", "{}"]);
+    let (code, _) =
+        run_err(&site.folder, &["policy", "test", &another, "--cases", "least.toml", "--policy-config", "{}"]);
     assert_eq!(code, 1);
 }
 
@@ -193,12 +227,14 @@ fn author_commands_show_the_member_that_causes_a_fault() {
     assert!(stdout.contains("failed as expected"), "{stdout}");
     // `policy check` reports faults in its self-test in the same way.
     let config = r#"{"act":"panic","always":true}"#;
-    let output = run(folder.path(), &["policy", "check", "my-rule.wasm", "--config", config]);
+    let output = run(folder.path(), &["policy", "check", "my-rule.wasm", "--policy-config", config]);
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert!(stdout.contains("FAULT in the self-test") && stdout.contains("of 15 alone causes the fault"), "{stdout}");
     assert!(folder.path().join("my-rule.fault-2.toml").exists(), "{stdout}");
-    let output =
-        run(folder.path(), &["policy", "bench", "my-rule.wasm", "--config", r#"{"act":"panic"}"#, "--members", "40"]);
+    let output = run(
+        folder.path(),
+        &["policy", "bench", "my-rule.wasm", "--policy-config", r#"{"act":"panic"}"#, "--members", "40"],
+    );
     let stdout = String::from_utf8_lossy(&output.stdout).to_string();
     assert!(stdout.contains("FAULT with 40 members") && stdout.contains("of 40 alone causes the fault"), "{stdout}");
 }

@@ -28,6 +28,21 @@ fn invalid_command_line_exits_with_2_and_a_suggestion() {
 }
 
 #[test]
+fn a_policys_config_in_the_option_for_a_nodes_config_is_not_ignored() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("policy.json"), r#"{"ban":40}"#).unwrap();
+    std::fs::write(folder.path().join("admin.token"), "0".repeat(64)).unwrap();
+    run_ok(folder.path(), &["key", "new", "alice.key"]);
+
+    let connection = format!("--config policy.json --api {} --token-file admin.token", free_address());
+    for command in ["stage ban builtin:ban-strikes", "approve ban builtin:ban-strikes --key alice.key"] {
+        let line = format!("policy {command} {connection}");
+        let (_, text) = run_err(folder.path(), &line.split(' ').collect::<Vec<_>>());
+        assert!(text.contains("policy.json"), "{line}: {text}");
+    }
+}
+
+#[test]
 fn unreachable_node_is_an_error_with_its_address() {
     let folder = tempfile::tempdir().unwrap();
     let api = format!("http://{}", free_address());
@@ -251,8 +266,6 @@ fn an_operator_writes_durations_and_sees_what_changes() {
     let staged = expect("policy stage ban --policy-config {\"ban\":40} --config node.toml --wait", "→ 40 (");
     let digits = staged.split("policy activate ").nth(1).unwrap().strip_suffix(" --config node.toml\n").unwrap();
     expect("policy stage ban --policy-config {\"ban\":40} --dry-run", "→ 40 (");
-    // The spelling of earlier releases stages the same policy.
-    expect("policy stage ban --config {\"ban\":40} --node-config node.toml", digits);
     expect(&format!("policy activate {digits}"), "→ 40 (");
     expect("changes list --kind activation --config node.toml", "→ 40 (");
 

@@ -32,7 +32,7 @@ fn demo_shows_ban_return_and_penalty() {
 #[test]
 fn demo_with_a_duration_ends_with_a_summary() {
     let folder = tempfile::tempdir().unwrap();
-    let arguments = ["demo", "--rest", "127.0.0.1:0", "--validators", "0", "--duration", "1"];
+    let arguments = ["demo", "--rest", "127.0.0.1:0", "--validators", "0", "--for", "1"];
     let printed = run_ok(folder.path(), &arguments);
     assert!(printed.lines().last().unwrap().starts_with("summary "), "{printed}");
 }
@@ -179,7 +179,7 @@ fn port_in_use_is_reported_with_a_hint() {
     let folder = tempfile::tempdir().unwrap();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let (code, text) = run_err(folder.path(), &["demo", "--rest", &address, "--duration", "1"]);
+    let (code, text) = run_err(folder.path(), &["demo", "--rest", &address, "--for", "1"]);
     assert_eq!(code, 1);
     assert!(text.contains(&address) && text.contains("--rest"), "{text}");
 }

@@ -35,7 +35,7 @@ impl Window {
         let mut arguments = vec!["new-session", "-d", "-x", "80", "-y", "24", "env", &term, "sh", "run.sh"];
         arguments.extend([program.to_str().unwrap(), "demo", "--rest", "127.0.0.1:0", "--validators", "0"]);
         let round_ms = stretched(500).to_string();
-        arguments.extend(["--flaky", "0", "--round-ms", &round_ms]);
+        arguments.extend(["--flaky", "0", "--interval", &round_ms]);
         arguments.extend(more);
         window.tmux(&arguments);
         Some(window)
@@ -155,7 +155,7 @@ fn log_lines_stay_in_the_events_and_every_end_restores_the_terminal() {
         }
         window.expect_clean_exit();
     }
-    let Some(window) = Window::start("xterm", &["--followers", "1", "--duration", "1"]) else { return };
+    let Some(window) = Window::start("xterm", &["--followers", "1", "--for", "1"]) else { return };
     window.expect_clean_exit();
 }
 

@@ -26,7 +26,7 @@ fn last_events_of_some_kinds_are_shown() {
     site.run_ok(&["cluster", "set", "guardrails.points_member", "900"]);
     // Rounds are events too, and must not hide the change.
     wait_for_rounds(&site.api, 3);
-    let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--last", "1"]);
+    let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--limit", "1"]);
     assert!(shown.lines().count() == 1 && shown.contains("→ 900"), "{shown}");
 }
 

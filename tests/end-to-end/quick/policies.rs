@@ -122,7 +122,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
     let digest = bad.as_str().unwrap().to_string();
-    site.run_ok(&["bans", "lift", "--policy", &digest, "--since", &start.to_string(), "--reason", "a wrong rule"]);
+    site.run_ok(&["bans", "lift", "--policy", &digest, "--from", &start.to_string(), "--reason", "a wrong rule"]);
     until("all members to have a good standing", || (excluded_count() == 0).then_some(()));
     // The operator compensates the members for the missed points.
     let last = last_round(&site.api);

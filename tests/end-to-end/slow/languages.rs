@@ -34,11 +34,11 @@ fn project_passes_its_cases(folder: &Path, language: &str, prepare: &dyn Fn(&Pat
             // Skip the remaining commands, because each one would compile the interpreter again.
             return fs::read(folder.join(component)).unwrap();
         }
-        let checked = run_ok(folder, &["policy", "check", &component, "--config", "{}"]);
+        let checked = run_ok(folder, &["policy", "check", &component, "--policy-config", "{}"]);
         assert!(checked.contains(&format!("{name} 0.1.0")), "{checked}");
         let inspected = run_ok(folder, &["policy", "inspect", &component]);
         assert!(!inspected.contains("wasi:"), "{inspected}");
-        let (code, text) = run_err(folder, &["policy", "check", &component, "--config", r#"{"limt":1}"#]);
+        let (code, text) = run_err(folder, &["policy", "check", &component, "--policy-config", r#"{"limt":1}"#]);
         assert!(code == 1 && text.contains("unknown key `limt`; it knows `"), "{text}");
         fs::read(folder.join(component)).unwrap()
     });

@@ -66,7 +66,7 @@ mod long {
         let folder = tempfile::tempdir().unwrap();
         let (mut demo, api) = start_demo(
             folder.path(),
-            &format!("--followers 200 --flaky 0 --validators 0 --round-ms {}", stretched(4_000)),
+            &format!("--followers 200 --flaky 0 --validators 0 --interval {}", stretched(4_000)),
         );
         let all_up = |number: u64| {
             let round = get_round(&api, number);

@@ -116,8 +116,10 @@ fn only_the_right_time_server_is_paid_and_listed() {
 
     // The DNS server's file follows the pool, also after the loss of the super that it was read from.
     let apis = supers.each_ref().map(|site| format!("--api {}", site.api)).join(" ");
-    let line =
-        format!("pool watch --out hosts --format hosts --name time.test --port {} --class 0 --min 0 {apis}", ports[0]);
+    let line = format!(
+        "pool watch --out-file hosts --format hosts --name time.test --port {} --class 0 --min 0 {apis}",
+        ports[0]
+    );
     let _watch = Process::start("watch", folder.path(), &line.split(' ').collect::<Vec<_>>());
     let wait_for_hosts = |expected: &[&str]| {
         until(&format!("the hosts {expected:?}"), || {

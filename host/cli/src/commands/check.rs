@@ -67,7 +67,7 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     component: Option<PathBuf>,
     /// The check's config: JSON or TOML, or a file with it
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
+    #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     /// File with the credential that replaces {secret} in the request, like `checks.secret_file`
     #[arg(long, value_name = "FILE")]

@@ -60,13 +60,13 @@ pub struct Demo {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(0..=MAX_FOLLOWERS))]
     listed: u16,
     /// Length of a round
-    #[arg(long = "interval", alias = "round-ms", value_name = "DURATION", default_value = "1s", value_parser = round_ms)]
+    #[arg(long = "interval", value_name = "DURATION", default_value = "1s", value_parser = round_ms)]
     round_ms: u64,
     /// Address of the REST API; port 0 = any free port
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:8080")]
     rest: SocketAddr,
     /// Stop after this time
-    #[arg(long = "for", alias = "duration", value_name = "DURATION", value_parser = run_seconds)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = run_seconds)]
     duration: Option<u64>,
     /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
@@ -125,7 +125,7 @@ impl Demo {
         // retried, and new supers ask an operator to add them to the group, which the demo does itself. Failed checks
         // have their own lines.
         let default_filter = "warn,follower::role=error,follower::checks=error,\
-            validator::super_streams=error,supernode::start::addresses=error";
+            validator::super_streams=error,supernode::addresses=error";
         let _flush_guard = self.logs.start(default_filter)?;
 
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
@@ -258,7 +258,7 @@ mod tests {
             ("--policy-config ban={", "this is not JSON"),
             ("--policy-config ban=@nowhere.json", "the config cannot be read"),
             ("--policy-config ban={} --policy-config ban={}", "names the slot ban twice"),
-            ("--round-ms 10", "500"),
+            ("--interval 10", "500"),
             ("--followers 0", "1..=2000"),
             ("--rest 8080", "--rest"),
         ] {

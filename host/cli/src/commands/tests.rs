@@ -1,4 +1,4 @@
-//! Tests of all commands together: their help, the options that they share, and the spellings of earlier releases.
+//! Tests of all commands together: their help, and the options that they share.
 
 use std::path::Path;
 
@@ -227,29 +227,6 @@ fn parsed(line: &str) -> String {
     format!("{:?}", Cli::try_parse_from(std::iter::once("pingward").chain(line.split(' '))).unwrap())
 }
 
-#[test]
-fn a_released_spelling_means_the_same_as_the_present_one() {
-    for (command, released, present) in [
-        ("demo", "--duration 90 --round-ms 2000", "--for 1m30s --interval 2s"),
-        ("events", "--last 5", "--limit 5"),
-        ("forecast", "--hours 24", "--for 1d"),
-        ("nodes remove", "--absent-days 7", "--absent-for 7d"),
-        ("profile cpu", "--seconds 120 --out a", "--for 2m --out-file a"),
-        ("record watch", "--no-follow", "--once"),
-        ("bans lift --policy a --reason b", "--since 5", "--from 5"),
-        ("policy backtest a.wasm", "--since 7d --until 9", "--from 7d --to 9"),
-        ("policy stage ban a.wasm --dry-run", "--since 1 --until 9", "--from 1 --to 9"),
-        ("policy check a.wasm", "--config {}", "--policy-config {}"),
-        ("policy inspect a.wasm", "--config a.json", "--policy-config a.json"),
-        ("policy bench a.wasm", "--config a.json", "--policy-config a.json"),
-        ("policy test a.wasm", "--config a.json", "--policy-config a.json"),
-        ("policy build dir", "--out a.wasm", "--out-file a.wasm"),
-        ("policy capture --slot ban --round 1", "--out a.toml", "--out-file a.toml"),
-    ] {
-        assert_eq!(parsed(&format!("{command} {released}")), parsed(&format!("{command} {present}")));
-    }
-}
-
 #[track_caller]
 fn assert_usage_error(line: &str, expected: &str) {
     let error = Cli::try_parse_from(line.split(' ')).unwrap_err();
@@ -294,7 +271,7 @@ fn a_wrong_command_line_gets_a_useful_error() {
 #[test]
 fn commands_of_the_documentation_are_valid() {
     for line in [
-        "demo --supers 1 --validators 0 --followers 8 --flaky 2 --round-ms 1000 --rest 127.0.0.1:0 --duration 20",
+        "demo --supers 1 --validators 0 --followers 8 --flaky 2 --interval 1s --rest 127.0.0.1:0 --for 20s",
         "demo --policy ban=a.wasm --policy reward=builtin:reward-flat --data-dir x",
         "run --config node.toml --once",
         "init --role follower --dir f --name follower-1",
@@ -319,7 +296,7 @@ fn commands_of_the_documentation_are_valid() {
         "pool --class 2 --read local",
         "pool watch --out-file pool.conf --format nginx --min 2 --api a:1 --api b:1 -- nginx -s reload",
         "pool watch --out-file hosts --format hosts --name pool.example.org --port 123 --once",
-        "policy stage check builtin:check-http --config {}",
+        "policy stage check builtin:check-http --policy-config {}",
         "rewards",
         "bans",
         "bans add follower-1 --rounds 5 --reason test",
@@ -346,11 +323,11 @@ fn commands_of_the_documentation_are_valid() {
         "policy new my-rule --slot reward --lang js",
         "policy check a.wasm",
         "policy check a.wasm --set policy_limits.state_bytes=1262",
-        "policy check a.wasm --slot ban --config {}",
+        "policy check a.wasm --slot ban --policy-config {}",
         "policy inspect a.wasm",
         "policy bench a.wasm --members 100 --members 1000",
         "policy test a.wasm --cases cases.toml --slot ban",
-        "policy test a.wasm --cases cases.toml --config {}",
+        "policy test a.wasm --cases cases.toml --policy-config {}",
         "policy capture --slot ban --round 812",
         "policy capture --slot reward --round 812 --rounds 3 --nodes f-1,f-2 --out-file a.toml --component a.wasm",
         "policy build dir --out-file a.wasm",

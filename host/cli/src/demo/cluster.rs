@@ -155,7 +155,7 @@ impl Cluster {
             .config
             .settings
             .set("round.interval_ms", &interval)
-            .map_err(|error| Failure::usage(format!("--round-ms {interval}: {error}"), "1000 is the default"))?;
+            .map_err(|error| Failure::usage(format!("--interval {interval}ms: {error}"), "1s is the default"))?;
         member.config.configured_settings.push(("round.interval_ms".into(), interval));
 
         member.config.settings.set("checks.mode", "enforce").map_err(|error| Failure::plain(error.to_string()))?;

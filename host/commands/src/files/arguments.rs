@@ -28,9 +28,6 @@ fn check(path: PathBuf, takes_stream: bool) -> Result<PathBuf, String> {
         return Err("standard input or output is not possible here; name a file or folder".into());
     }
 
-    // Older scripts pass a policy's config in `--config`.
-    if !path.to_string_lossy().trim_start().starts_with('{') {
-        check_expanded(&path).map_err(|error| error.to_string())?;
-    }
+    check_expanded(&path).map_err(|error| error.to_string())?;
     Ok(path)
 }

@@ -162,13 +162,8 @@ impl ConnectionOptions {
         self.config.as_deref().or(self.implied_config.as_deref())
     }
 
-    /// Replaces the file of `--config`.
-    pub fn set_config_file(&mut self, file: Option<PathBuf>) {
-        self.config = file;
-    }
-
     /// The config that selects the node itself: `--config`, or `./node.toml` if no address is given.
-    pub(crate) fn selected_config(&self) -> Result<Option<Config>, Failure> {
+    pub fn selected_config(&self) -> Result<Option<Config>, Failure> {
         self.or_own_folder().config_file().map(load).transpose()
     }
 

@@ -2,8 +2,6 @@
 
 use tracing::level_filters::LevelFilter;
 
-use super::log_aliases;
-
 /// The libraries of this program, which log under their own names.
 const CRATES: &[&str] = &[
     "api",
@@ -60,9 +58,7 @@ pub(super) fn complete(text: &str, default: &str) -> String {
         }
     }
 
-    if !single.is_empty() {
-        filter.push(log_aliases::expand(&single.join(",")));
-    }
+    filter.extend(single);
     filter.join(",")
 }
 

@@ -20,7 +20,7 @@ pub struct TermsOptions {
     #[arg(long, value_name = "URL", value_parser = endpoint)]
     pub endpoint: Option<String>,
     /// DNS name for the header Host and for TLS; the default is the endpoint's host
-    #[arg(long = "endpoint-name", alias = "server-name", value_name = "NAME", requires = "endpoint", value_parser = server_name)]
+    #[arg(long = "endpoint-name", value_name = "NAME", requires = "endpoint", value_parser = server_name)]
     pub server_name: Option<String>,
     #[command(flatten)]
     pub publicity: PublicityOptions,

@@ -34,10 +34,10 @@ pub struct Accounts {
     #[arg(long, requires = "csv")]
     force: bool,
     /// Show only entries since this time: a date in UTC, or a time such as 2026-01-31T12:00:00Z
-    #[arg(long, alias = "since", value_name = "TIME", value_parser = time_text)]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     from: Option<String>,
     /// Show only entries before this time; a date includes the whole day
-    #[arg(long, alias = "until", value_name = "TIME", value_parser = time_text)]
+    #[arg(long, value_name = "TIME", value_parser = time_text)]
     to: Option<String>,
     #[command(flatten)]
     source: ReadOptions,

@@ -39,7 +39,7 @@ pub struct Watch {
     follow: bool,
     /// Start with the last N events of the chosen kinds; without it, JSON and pipes get all that the node has, and a
     /// terminal or --follow 20
-    #[arg(long, alias = "last", value_name = "N")]
+    #[arg(long, value_name = "N")]
     limit: Option<u16>,
     /// Show only these kinds of events, separated by commas
     #[arg(long, value_name = "KIND,...", value_delimiter = ',', value_parser = kind_names())]

@@ -38,7 +38,7 @@ pub struct Forecast {
     #[arg(conflicts_with_all = ["hours", "limit"])]
     node: Option<String>,
     /// Rank by the chance of going down within 1h, 6h or 24h; the default is 6h
-    #[arg(long = "for", alias = "hours", value_name = "DURATION", value_parser = horizon)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = horizon)]
     hours: Option<String>,
     /// Show at most N nodes; without it, JSON and pipes get all, and a terminal 20
     #[arg(long, value_name = "N", value_parser = pages::limit)]

@@ -48,7 +48,7 @@ pub struct Watch {
     #[arg(long, value_name = "KEY", value_parser = author)]
     author: Option<IdPrefix>,
     /// Exit after the existing records; without --after, these are all that the node stores
-    #[arg(long, alias = "no-follow")]
+    #[arg(long)]
     once: bool,
     #[command(flatten)]
     source: ConnectionOptions,

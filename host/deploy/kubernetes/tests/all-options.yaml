@@ -25,7 +25,7 @@ externalAccess:
   annotations: {example.org/kind: network}
   annotationsByPod: {ward-super-0: {example.org/address: 192.0.2.7}}
 monitoring: {podMonitor: true, labels: {release: prometheus}, tokenSecret: auditor, tlsConfig: {serverName: ward.example.org}}
-log: {filter: "node=debug,warn", format: json}
+log: {filter: "supernode=debug,warn", format: json}
 commonLabels: {team: network}
 ipv6: true
 extraObjects:

@@ -174,7 +174,7 @@ def start_cluster(lab):
     claim = ["claim", "--key", lab.folder / "follower-1/node.key", "--amount", "all"]
     lab.until(lambda: lab.run(*claim, "--api", f"http://{lab.address('super-1')}"))
     stage = ["policy", "stage", "ban", BAN_POLICY, "--policy-config", "{}", "--wait"]
-    stage += ["--node-config", lab.folder / "super-1/node.toml"]
+    stage += ["--config", lab.folder / "super-1/node.toml"]
     lab.operate("policy", "shadow", re.search(r"sha256:\w+", lab.until(lambda: lab.run(*stage)))[0])
 
 

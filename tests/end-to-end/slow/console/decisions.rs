@@ -14,7 +14,7 @@ mod long {
         let Some(mut tab) = Tab::start() else { return };
         let folder = tempfile::tempdir().unwrap();
         // Beside a browser and another test, shorter rounds can overload the demo, which then bans nobody.
-        let (mut demo, api) = start_demo(folder.path(), &format!("--round-ms {}", stretched(2_000)));
+        let (mut demo, api) = start_demo(folder.path(), &format!("--interval {}", stretched(2_000)));
         tab.open(&api, "");
         tab.see("main", "agree on every decision through Raft");
         for decision in [

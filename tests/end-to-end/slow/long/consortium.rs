@@ -24,7 +24,7 @@ fn create_cluster(lab: &mut Lab) {
         lab.run(&format!("{name}='--api {} --token-file {name}.token'", lab.url(at)));
     }
     lab.run("pingward operators add bob --role operator $alice >bob.token");
-    lab.run("pingward operators add carol --role auditor --valid 30d $alice >carol.token");
+    lab.run("pingward operators add carol --role auditor --valid-for 30d $alice >carol.token");
     lab.run("pingward operators add reader --role auditor $alice >reader.token");
 
     lab.refused("pingward nodes", "no_token");
@@ -138,7 +138,7 @@ fn run_only_approved_policies(lab: &mut Lab) {
     lab.run(&format!("pingward policy approvers set --threshold 2 {approvers} --key alice.key --key bob.key $alice"));
     lab.refused("pingward policy approvers none --key alice.key $alice", "not_approved");
 
-    let policy = r#"reward builtin:reward-flat --config '{"points_per_round":7}'"#;
+    let policy = r#"reward builtin:reward-flat --policy-config '{"points_per_round":7}'"#;
     let staged = lab.json(&format!("pingward policy stage {policy} --wait $alice"));
     let digest = staged["digest"].as_str().unwrap();
     lab.run(&format!("pingward policy approve {policy} --key alice.key"));

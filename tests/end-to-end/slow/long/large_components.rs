@@ -37,7 +37,7 @@ fn size_of_files(path: &Path) -> io::Result<u64> {
 fn a_large_component_reaches_distant_supers_and_a_validator_while_rounds_go_on() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
-    let options = "--supers 3 --validators 1 --followers 1 --flaky 0 --data-dir data --round-ms";
+    let options = "--supers 3 --validators 1 --followers 1 --flaky 0 --data-dir data --interval";
     let (mut demo, api) = start_demo(folder, &format!("{options} {}", stretched(3_000)));
     demo.wait_for_line("a round with the follower", |line| line.contains(" up 1,"));
 

@@ -35,7 +35,7 @@ fn build(site: &Site, slot: Slot) {
     run_ok(&site.folder, &["policy", "new", &name, "--slot", slot.name(), "--lang", "c"]);
     let source = format!("#define SLOT_{slot}\n{}", include_str!("slots/mistakes.c"));
     fs::write(site.folder.join(&name).join("rule.c"), source).unwrap();
-    run_ok(&site.folder, &["policy", "build", &name, "--out", &format!("{slot}.wasm")]);
+    run_ok(&site.folder, &["policy", "build", &name, "--out-file", &format!("{slot}.wasm")]);
 }
 
 fn stage(site: &Site, slot: Slot, mistake: &str, option: &str) -> Value {

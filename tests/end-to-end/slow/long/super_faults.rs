@@ -56,7 +56,7 @@ fn paused_super_causes_no_strikes_with_ten_second_rounds() {
 fn faults_in_a_group_of_three_cause_no_strikes() {
     let folder = tempfile::tempdir().unwrap();
     let (mut demo, _) =
-        start_demo(folder.path(), &format!("--supers 3 --followers 4 --flaky 0 --round-ms {}", stretched(2_000)));
+        start_demo(folder.path(), &format!("--supers 3 --followers 4 --flaky 0 --interval {}", stretched(2_000)));
     demo.wait_for_line("a round with all followers", |line| line.contains(" up 4,"));
     demo.type_and_expect("kill super-1", &["killed super-1", "2 of 3 supers continue"]);
     // The status contains the address of a running super.

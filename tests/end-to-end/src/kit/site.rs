@@ -167,8 +167,8 @@ pub fn start_demo(folder: &Path, options: &str) -> (Process, String) {
     if arguments.contains(&"--followers") && !arguments.contains(&"--listed") {
         arguments.extend(["--listed", "0"]);
     }
-    if !arguments.contains(&"--round-ms") {
-        arguments.extend(["--round-ms", &round_ms]);
+    if !arguments.contains(&"--interval") {
+        arguments.extend(["--interval", &round_ms]);
     }
     let demo = Process::start("demo", folder, &arguments);
     let line = demo.wait_for_line("its address", |line| line.contains("http://"));

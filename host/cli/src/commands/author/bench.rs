@@ -37,7 +37,7 @@ pub struct Bench {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// The policy's config: JSON or TOML, or a file with it
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
+    #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     /// Number of members; repeat for more measurements. The default is 100, 10000 and 100000
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]

@@ -29,7 +29,7 @@ pub struct Build {
     /// The policy's folder
     dir: PathBuf,
     /// The file to write the component to
-    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
+    #[arg(long = "out-file", value_name = "FILE")]
     out: Option<PathBuf>,
     /// The folder for intermediate files, which Rust policies can share; the default is `target`, or for Rust
     /// CARGO_TARGET_DIR

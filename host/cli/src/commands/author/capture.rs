@@ -55,7 +55,7 @@ pub struct Capture {
     nodes: Vec<String>,
     /// The file to write, or `-` for standard output; existing files are never overwritten. The default is
     /// SLOT-round-N.toml
-    #[arg(long = "out-file", alias = "out", value_name = "FILE|-")]
+    #[arg(long = "out-file", value_name = "FILE|-")]
     out: Option<PathBuf>,
     /// Also run the case with this component file or builtin:NAME, and reduce a fault to the fewest members that cause it
     #[arg(long, value_name = "FILE")]

@@ -37,7 +37,7 @@ pub struct Check {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// The policy's config: JSON or TOML, or a file with it
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
+    #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     #[command(flatten)]
     under: SettingOverrides,

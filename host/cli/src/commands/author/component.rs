@@ -151,25 +151,14 @@ fn read_config_as<T>(text: &str, parse: fn(&str) -> Result<T, JsonError>) -> Res
     parse(&config).map_err(|error| Failure::new(error.to_string(), hint).at(location))
 }
 
-/// The policy's config for a command that also asks a node. Older scripts give it in `--config`, from which it is removed.
-pub fn take_policy_config(
+/// The policy's config for a command that also asks a node.
+pub fn read_policy_config(
     option: Option<&str>,
-    connection: &mut ConnectionOptions,
+    connection: &ConnectionOptions,
 ) -> Result<Option<ConfigInput>, Failure> {
-    if let Some(text) = option {
-        return read_config_input(text).map(Some);
-    }
-
-    let file = connection.config_file().filter(|file| file.extension().is_none_or(|ending| ending != "toml"));
-    let Some(file) = file else { return Ok(None) };
-
-    // Only JSON counts here. As TOML, a node's config would pass as that of a policy, and become public.
-    let config = match read_config_as(&file.to_string_lossy(), ConfigInput::from_json) {
-        Err(_) if config::load(file, &config::environment()).is_ok() => return Ok(None),
-        config => config?,
-    };
-    connection.set_config_file(None);
-    Ok(Some(config))
+    // With `--api` and a token, nothing else reads `--config`. A policy's config that is given there would be ignored.
+    connection.selected_config()?;
+    option.map(read_config_input).transpose()
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ pub struct Inspect {
     /// The component file, or builtin:NAME
     file: PathBuf,
     /// The policy's config, which its description may depend on: JSON or TOML, or a file with it
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
+    #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]
     config: String,
     #[command(flatten)]
     output: OutputOptions,

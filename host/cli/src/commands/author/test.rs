@@ -42,7 +42,7 @@ pub struct Test {
     #[arg(long, value_parser = slot)]
     slot: Option<Slot>,
     /// Use this config instead of the cases' own: JSON or TOML, or a file with it
-    #[arg(long = "policy-config", alias = "config", value_name = "JSON|TOML|FILE|-")]
+    #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-")]
     config: Option<String>,
     #[command(flatten)]
     output: OutputOptions,

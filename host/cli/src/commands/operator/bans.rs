@@ -201,7 +201,7 @@ pub struct BanLift {
     #[arg(long, value_name = "DIGEST", requires = "since", conflicts_with_all = ["nodes", "label", "list"])]
     policy: Option<String>,
     /// Lift decisions from this round or time on, or those of the last minutes, hours or days, such as 2h
-    #[arg(long = "from", alias = "since", value_name = "ROUND|DURATION|TIME", value_parser = start)]
+    #[arg(long = "from", value_name = "ROUND|DURATION|TIME", value_parser = start)]
     #[arg(requires = "policy", conflicts_with_all = ["nodes", "label", "list"])]
     since: Option<Start>,
     /// Reason, stored in the change log

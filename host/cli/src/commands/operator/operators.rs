@@ -75,7 +75,7 @@ pub struct Add {
     #[arg(long, value_parser = role())]
     role: OperatorRole,
     /// How long the token is valid; the default is until it is revoked
-    #[arg(long = "valid-for", alias = "valid", value_name = "DURATION", value_parser = duration_ms)]
+    #[arg(long = "valid-for", value_name = "DURATION", value_parser = duration_ms)]
     valid: Option<u64>,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "added by hand")]

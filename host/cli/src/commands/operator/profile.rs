@@ -32,10 +32,10 @@ pub struct Profile {
     /// What to record
     kind: Kind,
     /// Length of the recording
-    #[arg(long = "for", alias = "seconds", value_name = "DURATION", default_value = "30s", value_parser = recording_seconds)]
+    #[arg(long = "for", value_name = "DURATION", default_value = "30s", value_parser = recording_seconds)]
     seconds: u64,
     /// Write NAME.svg and NAME.pprof; the default name has the kind and the time
-    #[arg(long = "out-file", alias = "out", value_name = "NAME")]
+    #[arg(long = "out-file", value_name = "NAME")]
     out: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionOptions,

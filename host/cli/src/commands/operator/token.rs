@@ -61,7 +61,7 @@ pub struct Create {
     #[command(flatten)]
     terms: TermsOptions,
     /// How long a secret token is valid; the default is 24h, the limit 30d
-    #[arg(long, alias = "valid", value_name = "DURATION", value_parser = duration_ms)]
+    #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
     valid_for: Option<u64>,
     /// The reason, for the change log
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]

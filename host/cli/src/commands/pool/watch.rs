@@ -60,7 +60,7 @@ const RETRY: RetryDelay = RetryDelay::new(Duration::from_secs(1), Duration::from
   pingward pool watch --out-file mirrorlist --format urls --label country=DE --line 'Server = {url}$repo/os/$arch'")]
 pub struct Watch {
     /// The file to replace, which must be new, empty or from this command; for a symbolic link, its target is replaced
-    #[arg(long = "out-file", alias = "out", value_name = "FILE")]
+    #[arg(long = "out-file", value_name = "FILE")]
     out: PathBuf,
     #[command(flatten)]
     layout: Layout,

@@ -38,9 +38,8 @@ fn unknown_word<'a>(program: &Clap, line: &'a str) -> Option<&'a str> {
         if let Some(inner) = command.find_subcommand(word) {
             command = inner;
         } else if let Some(option) = word.strip_prefix("--").and_then(|option| option.split('=').next()) {
-            let mut names = command
-                .get_arguments()
-                .flat_map(|it| it.get_long().into_iter().chain(it.get_all_aliases().unwrap_or_default()));
+            let mut names =
+                command.get_arguments().flat_map(|it| it.get_long_and_visible_aliases().unwrap_or_default());
             // The program replaces `--json` before it parses its arguments.
             if option != "json" && !option.contains('{') && !names.any(|name| name == option) {
                 return Some(word);

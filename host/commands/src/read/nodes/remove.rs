@@ -33,7 +33,7 @@ pub struct RemoveNodes {
     #[arg(required_unless_present = "absent_days", conflicts_with = "absent_days")]
     node: Option<String>,
     /// Remove all nodes that could have connected for this many days, such as 30d, but did not
-    #[arg(long = "absent-for", alias = "absent-days", value_name = "DURATION", value_parser = days)]
+    #[arg(long = "absent-for", value_name = "DURATION", value_parser = days)]
     absent_days: Option<u64>,
     /// Show how many nodes would be removed, and remove none
     #[arg(long, requires = "absent_days", conflicts_with = "node")]

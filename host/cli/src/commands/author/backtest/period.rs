@@ -11,10 +11,10 @@ use store::RoundFilter;
 #[derive(Clone, Copy, Debug, Args)]
 pub struct PeriodOptions {
     /// Start at a round, a date in UTC, a time such as 2026-01-31T12:00:00Z, or a duration before the end such as 7d
-    #[arg(long = "from", alias = "since", value_name = "WHEN", value_parser = since)]
+    #[arg(long = "from", value_name = "WHEN", value_parser = since)]
     since: Option<RoundFilter>,
     /// End with a round or a date in UTC, or before a time
-    #[arg(long = "to", alias = "until", value_name = "WHEN", value_parser = until)]
+    #[arg(long = "to", value_name = "WHEN", value_parser = until)]
     until: Option<RoundFilter>,
 }
 

@@ -16,7 +16,7 @@ use kernel::policies::interface::Slot;
 use kernel::{Digest, IdPrefix};
 
 use super::status::policies_of_slot;
-use crate::commands::author::component::{read_component, read_config, take_policy_config, whole_config};
+use crate::commands::author::component::{read_component, read_config, read_policy_config, whole_config};
 
 /// Approve a staged policy with an approver's key
 ///
@@ -57,8 +57,8 @@ struct Subject {
 
 impl Approve {
     pub async fn run(self) -> Result<(), Failure> {
-        let Self { slot, policy, policy_config, key, sign, mut source } = self;
-        let config = take_policy_config(policy_config.as_deref(), &mut source)?;
+        let Self { slot, policy, policy_config, key, sign, source } = self;
+        let config = read_policy_config(policy_config.as_deref(), &source)?;
         let config = config.as_ref().map(whole_config).transpose()?;
         let subject = Subject::read(&policy, config.as_deref())?;
         let signers = key.iter().map(|key| sign.signer(key)).collect::<Result<Vec<_>, _>>()?;

@@ -33,7 +33,7 @@ use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
 use crate::commands::author::build::build_if_project;
 use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{
-    canonical_config, patched_config, read_component, take_policy_config, whole_config,
+    canonical_config, patched_config, read_component, read_policy_config, whole_config,
 };
 use crate::commands::operator::change::diff_lines;
 
@@ -81,28 +81,16 @@ pub struct Stage {
     activation: ActivationOptions,
     #[command(flatten)]
     confirm: ConfirmOptions,
-    /// The same as --config
-    #[arg(long, value_name = "FILE", hide = true)]
-    node_config: Option<PathBuf>,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
 
 impl Stage {
-    /// The policy's config. Scripts for earlier releases name the super's in `--node-config`.
-    fn take_config(&mut self) -> Result<Option<ConfigInput>, Failure> {
-        let config = take_policy_config(self.policy_config.as_deref(), &mut self.connection)?;
-        if self.node_config.is_some() {
-            self.connection.set_config_file(self.node_config.take());
-        }
-        Ok(config)
-    }
-
-    pub async fn run(mut self) -> Result<(), Failure> {
+    pub async fn run(self) -> Result<(), Failure> {
         if self.period.is_given() && !self.dry_run {
             return Err(Failure::usage("--from and --to are for a dry run", "add --dry-run, or leave them out"));
         }
-        let config = self.take_config()?;
+        let config = read_policy_config(self.policy_config.as_deref(), &self.connection)?;
         if self.file.is_none() && config.is_none() && !self.dry_run {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }

@@ -16,7 +16,7 @@ export function approvalFacts(slot, policy, effect = "It cannot be activated yet
   if (!policy.approvals) return {};
   const { approved, threshold, signed, missing } = policy.approvals;
   const advice =
-    "Add `--api URL`. To rely on no super, name the component file that you have examined and its `--config` instead of the digest.";
+    "Add `--api URL`. To rely on no super, name the component file that you have examined and its `--policy-config` instead of the digest.";
   return {
     Approvals: approved
       ? html`<span class="badge good">approved</span>`

@@ -3,12 +3,6 @@ use api::view::{COMPONENT_KEY, PolicyView, RemovedView, ReplicaView};
 use super::*;
 use crate::commands::operator::policy::approve::tests::approvals;
 
-#[derive(clap::Parser)]
-struct Line {
-    #[command(flatten)]
-    stage: Stage,
-}
-
 fn whole_text(answer: &StagedView) -> String {
     staged_text(answer) + &next_steps(answer, "")
 }
@@ -103,38 +97,10 @@ fn staging_names_the_approvers_and_their_command() {
 }
 
 #[test]
-fn the_option_config_is_a_supers_file_unless_it_is_json() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str, text: &str| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        folder.path().join(name).display().to_string()
-    };
-    let json = file("policy.json", "{ \"ban\": 5 }");
-    let toml = file("super.conf", "[node]\nrole = \"super\"\n");
-
-    let take = |options: &[&str]| {
-        let mut stage = <Line as clap::Parser>::parse_from([&["stage", "ban"][..], options].concat()).stage;
-        let config = stage.take_config().unwrap().map(|input| input.whole().unwrap());
-        (config, stage.connection.config_file().map(|file| file.display().to_string()))
-    };
-
-    let config = Some(r#"{"ban":5}"#.to_owned());
-    let node = Some("a.toml".to_owned());
-    assert_eq!(take(&["--policy-config", &json, "--config", "a.toml"]), (config.clone(), node.clone()));
-    assert_eq!(take(&["--config", &json, "--node-config", "a.toml"]), (config.clone(), node.clone()));
-    assert_eq!(take(&["--config", r#"{"ban":5}"#]), (config, None));
-    assert_eq!(take(&["--config", "a.toml"]), (None, node));
-    assert_eq!(take(&["--config", &toml]), (None, Some(toml.clone())));
-
-    let mistyped = file("mistyped.conf", "[node]\nroel = \"super\"\n");
-    let mut stage = <Line as clap::Parser>::parse_from(["stage", "ban", "--config", &mistyped]).stage;
-    assert!(stage.take_config().is_err());
-}
-
-#[test]
 fn the_options_of_an_activation_need_activate() {
+    let command = Stage::augment_args(clap::Command::new("stage"));
     let accepts =
-        |options: &str| <Line as clap::Parser>::try_parse_from(format!("stage ban {options}").split(' ')).is_ok();
+        |options: &str| command.clone().try_get_matches_from(format!("stage ban {options}").split(' ')).is_ok();
     for option in ["--in 7d", "--round 9", "--emergency", "--reason tuning"] {
         assert!(accepts(&format!("--activate {option}")), "{option}");
         assert!(!accepts(option) && !accepts(&format!("--dry-run {option}")), "{option}");
