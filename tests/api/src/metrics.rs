@@ -55,7 +55,7 @@ const ALL_ROLES: [&str; 13] = [
     "pingward_request_seconds",
     "pingward_requests_total",
 ];
-const SUPER: [&str; 73] = [
+const SUPER: [&str; 72] = [
     "pingward_check_seconds",
     "pingward_checks_in_flight",
     "pingward_checks_mode",
@@ -85,7 +85,6 @@ const SUPER: [&str; 73] = [
     "pingward_leader_term",
     "pingward_leading",
     "pingward_link_doubted_paths",
-    "pingward_loop_lag_ms",
     "pingward_loop_lag_seconds",
     "pingward_members",
     "pingward_members_refused",

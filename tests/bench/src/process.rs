@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::str::FromStr;
 
 use anyhow::{Context, Result, ensure};
 use kernel::base::limits::SUPER_FOLLOWERS;
@@ -284,9 +285,13 @@ pub(crate) fn call(api: SocketAddr, method: &str, route: &str, headers: &[(&str,
 }
 
 /// The value of a metric without labels, from the text of `/metrics`.
-pub(crate) fn metric_value(metrics: &str, name: &str) -> Result<u64> {
+pub(crate) fn metric_value<T>(metrics: &str, name: &str) -> Result<T>
+where
+    T: FromStr,
+    T::Err: std::error::Error + Send + Sync + 'static,
+{
     let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse()?)
+    Ok(value.with_context(|| format!("no {name} in /metrics"))?.parse::<T>()?)
 }
 
 /// A counter in the file `io` of the process with this name in `/proc`.

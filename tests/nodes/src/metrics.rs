@@ -89,7 +89,6 @@ fn counted_values_are_in_the_text() {
             "pingward_requests_total{method=\"GET\",route=\"/v1/nodes/{node}\",status=\"404\"} 1",
             "pingward_members{standing=\"good\"} 5",
             "pingward_members{standing=\"banned\"} 2",
-            "pingward_loop_lag_ms 1500",
             "pingward_loop_lag_seconds 1.5",
         ],
     );

@@ -283,7 +283,6 @@ impl SuperMetrics {
         let help = "Batches of records that are ordered but not sealed";
         series.add("records_pending_batches", help, self.records_pending.clone());
         series.add("refusals", "Rejected hellos by code", self.refusals.clone());
-        series.add("loop_lag_ms", "Longest delay of the ping loop in the last round, ms", self.loop_lag_ms.clone());
         let lag = ConstGauge::new(self.loop_lag_ms.get() as f64 / 1_000.0);
         series.add_seconds("loop_lag", "Longest delay of the ping loop in the last round", lag);
         self.checks.add_to(series);

@@ -62,5 +62,6 @@ impl<'a> RoundWatch<'a> {
 /// The number of settled rounds, and the longest delay of the ping loop in the last round in ms.
 fn read_rounds_and_lag(node: &SuperProcess) -> Result<(u64, u64)> {
     let metrics = retry("the metrics", || node.get("/metrics"))?.text;
-    Ok((metric_value(&metrics, "pingward_rounds_total")?, metric_value(&metrics, "pingward_loop_lag_ms")?))
+    let lag_seconds: f64 = metric_value(&metrics, "pingward_loop_lag_seconds")?;
+    Ok((metric_value(&metrics, "pingward_rounds_total")?, (lag_seconds * 1_000.0).round() as u64))
 }
