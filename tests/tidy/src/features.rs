@@ -1,4 +1,4 @@
-//! Reads the kernel's table of features from its source, because the kernel offers no list of their names.
+//! Reads the kernel's feature levels from its source, so that these checks need no build of the product.
 
 use std::collections::BTreeMap;
 
@@ -18,4 +18,12 @@ pub fn levels() -> Levels {
         levels.entry(level.parse().unwrap()).or_default().push(name.into());
     }
     levels
+}
+
+/// The value of `FeatureLevel::OLDEST_LIVE`.
+pub fn oldest_live_level() -> u32 {
+    let source = std::fs::read_to_string(root().join("host/kernel/src/machine/features.rs")).unwrap();
+    let mut lines = source.lines().map(str::trim);
+    let number = lines.find_map(|line| line.strip_prefix("pub const OLDEST_LIVE: Self = Self(")?.strip_suffix(");"));
+    number.expect("features.rs must have `pub const OLDEST_LIVE: Self = Self(LEVEL);`").parse().unwrap()
 }
