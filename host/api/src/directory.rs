@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use config::PeerAddress;
 use kernel::base::envelope::{DIRECTORY_TYPE, verify};
-use kernel::{ClusterId, Feature, Genesis, NodeId, Signature, State};
+use kernel::{ClusterId, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -70,7 +70,7 @@ pub struct ValidatorSet {
     pub set: Vec<ValidatorEntry>,
     /// The keys of this set and of earlier ones. A certificate is checked against the version that it names.
     pub sets: Vec<SetEntry>,
-    /// What the ended sets among them have sealed; their other proofs are invalid. Absent below feature level 14.
+    /// What the ended sets among them have sealed; their other proofs are invalid. Saved keys may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenures: Option<Vec<TenureEntry>>,
     /// The sets of earlier cluster incarnations, to verify the records that they sealed.
@@ -83,14 +83,14 @@ pub struct ValidatorSet {
     /// whose set is withdrawn.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up: Vec<RecordRange>,
-    /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes measure the age of records by it. Releases
-    /// before 0.11.0 do not send it.
+    /// The cluster's time without its unconfirmed jumps, ms since 1970. Nodes measure the age of records by it. Saved
+    /// keys may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_ms: Option<u64>,
     /// Whether the super reached no majority, so that `sealed` may lack newer records. Only nodes receive this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub cut_off: bool,
-    /// The price of a record. Releases before 0.11.0 do not send it.
+    /// The price of a record. Saved keys may lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub record_fee: Option<RecordFeeView>,
 }
@@ -169,7 +169,7 @@ impl Directory {
                 quorum: state.quorum() as u64,
                 set: set.collect(),
                 sets: set_entries(&validators.sets, validators.limits.as_ref()),
-                tenures: state.has(Feature::Tenures).then(|| tenure_entries(validators.limits.as_ref())),
+                tenures: Some(tenure_entries(validators.limits.as_ref())),
                 earlier: earlier
                     .map(|incarnation| EarlierEntry {
                         cluster: cluster(incarnation.genesis),

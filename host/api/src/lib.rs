@@ -8,11 +8,12 @@
 //! - [`pool`] has the URLs of services, and the mirror list.
 //! - [`envelope`], [`header`], [`directory`] and [`key_token`] are the documents that are signed.
 //!
-//! This crate opens no socket and has no route. Field names are released: they may be added, but never renamed. Doc
-//! comments of these types are published in `openapi.json`, so every public item needs one.
+//! This crate opens no socket and has no route. Doc comments of these types are published in `openapi.json`, so every
+//! public item needs one. Programs rely on each field that it describes, so those fields keep their names.
 //!
-//! The command line also reads the answers of older nodes. A new field is therefore an `Option`, or has
-//! `#[serde(default)]`. With `#[schema(required = true)]`, the description still says that this release sends it.
+//! The command line reads the answers of this release and of the one before it. A new field is therefore an `Option`, or
+//! has `#[serde(default)]` for one release. With `#[schema(required = true)]`, the description still says that this
+//! release sends it. Requests and saved files, such as receipts and keys, keep their defaults for ever.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 

@@ -1,6 +1,7 @@
 //! The bodies of an operator's requests.
 //!
-//! Nodes reject unknown fields. A client therefore leaves out a field that older releases lack, unless it is needed.
+//! Nodes reject unknown fields. A client therefore leaves out a field that the previous release lacks, unless it is
+//! needed.
 
 use std::collections::BTreeMap;
 
@@ -128,12 +129,10 @@ pub struct CompensateBody {
     pub reason: String,
     /// Identifies the compensation, at most 200 bytes: a second request with the same key is rejected as `paid_before`.
     /// With the key of `pingward compensate`, a member that was paid for a line's round gives `line_paid`.
-    /// Without a key, each request pays. The key is ignored until the cluster has feature level 1, which it reaches
-    /// when all supers run release 0.2.0 or later.
+    /// Without a key, each request pays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Pay nothing: return what would be paid, and which lines would be refused.
-    // This is no query parameter: older releases would ignore it and pay.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }

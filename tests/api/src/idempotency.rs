@@ -5,7 +5,7 @@ use std::task::Poll;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::{FeatureLevel, Standing};
+use kernel::Standing;
 use serde_json::{Value, json};
 
 use super::cluster::{MEMBERS, promote};
@@ -59,19 +59,6 @@ async fn a_request_with_a_key_names_the_complete_node() {
         StatusCode::OK,
         "without an Idempotency-Key"
     );
-}
-
-#[tokio::test]
-async fn a_key_is_refused_until_all_supers_support_it() {
-    let rig = Rig::at_level(FeatureLevel::ONE).await.with_followers(1).await;
-    let before = rig.fingerprint();
-    let body = json!({ "class": 2 });
-    let path = format!("/v1/nodes/{}/class", key(1).id());
-    let refused = send(&rig.router, "one", ("PUT", &path), &body).await;
-    assert_eq!((refused.code().as_str(), refused.status.as_u16()), ("keys_unsupported", 503));
-    assert_eq!(rig.fingerprint(), before);
-    rig.raise_level(FeatureLevel::TWO).await;
-    assert_eq!(send(&rig.router, "one", ("PUT", &path), &body).await.status, StatusCode::OK);
 }
 
 #[tokio::test]

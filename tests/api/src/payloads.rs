@@ -39,7 +39,7 @@ fn the_kernel_reads_claims_and_transfers_as_clients_write_them() {
     assert_eq!((claim.sequence, claim.expires_ms), (7, 9));
 
     let own = ClaimPayload { node: None, to: None, ..payload };
-    assert!(to_json(&own).get("node").is_none(), "supers of earlier releases refuse this field");
+    assert!(to_json(&own).get("node").is_none(), "the signer is the node");
     let Command::Claim(claim) = read(&[2], &own) else { panic!("no claim") };
     assert_eq!((claim.node, claim.to), (key(2).id(), key(2).id()));
 

@@ -119,7 +119,7 @@ fn eventually<T>(check: impl Fn() -> Result<T>) -> T {
 fn view_of(site: &Site) -> Result<(String, ClusterAlerts)> {
     let status = try_get(&site.api, "/v1/status").with_context(|| format!("{} does not answer", site.name))?;
     let group: GroupStatus = serde_json::from_value(status)?;
-    Ok((group.records, group.cluster_alerts.context("no alerts of the cluster")?))
+    Ok((group.records, group.cluster_alerts))
 }
 
 /// Asks the first four questions. Returns the alert that names the cause.

@@ -1,4 +1,3 @@
-use kernel::FeatureLevel;
 use kernel::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS};
 use kernel::records::past::PastRecords;
 use kernel::records::set_limits::{SetLimits, Withdrawal};
@@ -12,7 +11,6 @@ const GENESIS: Genesis = Genesis([7; 16]);
 fn state_with(sets: u64, limits: SetLimits) -> State {
     let mut state = State::default();
     state.meta.cluster = ClusterId { id: "lab".into(), genesis: GENESIS };
-    state.meta.level = FeatureLevel::NEWEST;
     state.validators.version = sets;
     state.validators.sets = (1..=sets).map(|version| (version, vec![NodeId([9; 32])])).collect();
     state.validators.limits = Some(limits);

@@ -34,7 +34,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// `None` if the entry is invalid. Supers of earlier releases send no scheme, and use `check` for all members.
+    /// `None` if the entry is invalid. An entry has no scheme if the cluster has no check, and then gets `check`.
     pub fn parse(entry: &PoolEntryView, check: Transport) -> Option<Self> {
         let [path, name] = [&entry.path, &entry.server_name].map(|text| text.as_deref().unwrap_or_default());
         let (host, ip) = match (entry.host.parse::<IpAddr>(), &entry.ip) {

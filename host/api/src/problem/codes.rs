@@ -179,7 +179,7 @@ codes! {
         "a member was compensated for the same round before: this request paid nothing",
         "leave out that line; to pay it again, put it into a file of its own and add `--again`, or send it alone without a `key`";
     Unsupported "unsupported" 503 "the cluster does not support this request yet",
-        "a super runs an older release, or the cluster was just created: nothing was done",
+        "a super runs an older release, or was upgraded only now: nothing was done",
         "update all supers, then retry after the next round";
     NotRemovable "not_removable" 409 "the node cannot be removed",
         "it is in the queue, is suspended or banned, or has left only now: nothing was done",
@@ -230,9 +230,6 @@ codes! {
     OtherTerms "other_terms" 409 "the name is taken by a request with other terms",
         "an earlier request has the same name and other terms: this request had no effect",
         "use another name, or repeat the earlier request unchanged";
-    KeysUnsupported "keys_unsupported" 503 "the cluster does not support Idempotency-Key yet",
-        "a super runs an older release, or the cluster was just created: nothing was done",
-        "retry in a minute, or upgrade all supers; without the header, the request works, but repeat it only after a look at the change log";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
         "wait until the node has earned enough, and claim at least that amount";

@@ -126,7 +126,7 @@ mod tests {
         ] {
             assert_eq!(with_routes(text), expected);
             assert_eq!(without_routes(expected), text);
-            assert_eq!(without_routes(text), text, "an older node adds no routes");
+            assert_eq!(without_routes(text), text, "a text without routes stays as it is");
         }
     }
 }

@@ -36,12 +36,8 @@ pub struct ApproversView {
     /// The `version` that the next signed list must have.
     pub next_version: u64,
     /// What needs approvals besides policies: any of `compensations`, `payouts` and `settings`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub require: Vec<String>,
     /// The changes of these kinds that operators have asked for, oldest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub requests: Vec<ChangeRequestView>,
 }
 
@@ -57,7 +53,6 @@ pub struct ChangeRequestView {
     /// Its approvals.
     pub approvals: ApprovalsView,
     /// Why no change can use it any more; null if one can. A void request is never `approved`.
-    #[serde(default)]
     #[schema(required = true)]
     pub void: Option<String>,
 }

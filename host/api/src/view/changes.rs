@@ -45,16 +45,10 @@ pub struct ChangeView {
     pub reason: Option<String>,
     /// Who made the change, for people: the operator's name, or else `admin token`, `admin socket`, `config file`,
     /// `console` or `cluster`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub author: String,
     /// The change as one line for people, such as `banned home-1 (6a1ae8e9) through round 599`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub text: String,
     /// `policies`, `settings`, `nodes`, `points`, `access` or `cluster`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub topic: Cow<'static, str>,
     /// What happened. Later releases can add kinds.
     ///
@@ -63,25 +57,17 @@ pub struct ChangeView {
     /// Settings: `setting`. Nodes: `ban`, `lift`, `objection`, `removal`, `class`, `endpoint`, `admission`, `expulsion`,
     /// `key_replaced`, `maintenance`. Points: `compensation`, `payout`. Access: `operator`, `token`, `request`. Cluster:
     /// `super`, `validator`, `presence`, `batch`, `forgery`, `time`, `feature_level`, `restore`, `other`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub kind: Cow<'static, str>,
     /// Whether this is only bookkeeping of a super that starts or reads its config file.
-    #[serde(default)]
-    #[schema(required = true)]
     pub routine: bool,
     /// The slot of a change of policies; otherwise null.
     pub slot: Option<String>,
     /// The name of a payout that was closed or returned; otherwise null.
     pub payout: Option<String>,
     /// The nodes that `text` names.
-    #[serde(default)]
-    #[schema(required = true)]
     pub nodes: Vec<NamedNode>,
     /// The values that a setting or a change of the active policy changed. Empty for other changes, and if a
     /// policy is no longer stored.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
     /// The policy that was active when an activation or a rollback was scheduled. Null for other changes, if the slot
     /// was neutral, and if the policy is no longer stored.

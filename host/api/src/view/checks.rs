@@ -252,8 +252,6 @@ pub struct ServiceView {
     /// The name for the header `Host` and for TLS; null if there is none.
     pub name: Option<String>,
     /// Whether it speaks TLS even if the network's check does not demand that.
-    #[serde(default)]
-    #[schema(required = true)]
     pub tls: bool,
 }
 

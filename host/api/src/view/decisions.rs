@@ -111,8 +111,6 @@ pub struct DryRunLine {
     /// Why the line would be refused; null if it is valid.
     pub refused: Option<String>,
     /// Whether that is because an earlier compensation paid the member these points for this round.
-    #[serde(default)]
-    #[schema(required = true)]
     pub paid_before: bool,
 }
 
@@ -126,8 +124,6 @@ pub struct Warning {
     /// Description of the effect.
     pub text: String,
     /// The keys of all members that the change would remove, stop paying or otherwise alter; empty for an estimate.
-    #[serde(default)]
-    #[schema(required = true)]
     pub nodes: Vec<String>,
 }
 
@@ -139,12 +135,8 @@ pub struct SettingsChanged {
     /// Always 0: policies keep their memory.
     pub memory_empty: u64,
     /// Estimated time until that round begins, ms.
-    // Older releases do not send this field.
-    #[schema(value_type = u64)]
-    pub applies_in_ms: Option<u64>,
+    pub applies_in_ms: u64,
     /// Effects of the change on members; empty if there are none.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<Warning>,
 }
 
@@ -152,8 +144,6 @@ pub struct SettingsChanged {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct SettingsPreview {
     /// The settings that would change, compared with the latest ones, which may be scheduled and not active yet.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
     /// Effects of the change on members; empty if there are none.
     pub warnings: Vec<Warning>,

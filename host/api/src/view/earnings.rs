@@ -115,8 +115,6 @@ pub struct NodeEarnings {
     /// Points that are neither claimed nor paid out today; null if the node was removed, or is `former`.
     pub earned: Option<i64>,
     /// Whether the requested owner has lost the node, which was removed or has another owner.
-    #[serde(default)]
-    #[schema(required = true)]
     pub former: bool,
     /// The sum of all periods.
     pub total: Amounts,
@@ -161,8 +159,6 @@ pub struct Earnings {
     /// The worst status of a period.
     pub status: SumStatus,
     /// What was paid by the payouts that have points of these periods or were closed in them, oldest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub payouts: Vec<Payment>,
     /// Sentences for people: why periods are approximate or incomplete, and which nodes an owner's sums cover.
     pub notes: Vec<String>,

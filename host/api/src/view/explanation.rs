@@ -28,13 +28,10 @@ pub struct Explanation {
     /// What the supers saw; null if the member was not in the queue, or if this is no longer stored.
     pub seen: Option<SeenView>,
     /// What the supers saw in this round, as in `now`; null if the member was out, or if history has deleted the round.
-    #[serde(default)]
     pub observation: Option<Cow<'static, str>>,
     /// This round in one word, as in `now`; null if `observation` is.
-    #[serde(default)]
     pub condition: Option<Cow<'static, str>>,
     /// Why this round gave no strike; null if the member served or was to blame, or if `observation` is null.
-    #[serde(default)]
     pub excuse: Option<RoundExcuse>,
     /// The member in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `failed` (down by its
     /// check), `suspect` (the supers may be the cause), `maintenance`, `unknown` or `out` (not in the queue).
@@ -52,8 +49,6 @@ pub struct Explanation {
     /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member),
     /// `points_limited`, `serving_ban`, `suspect_round` or `outage` (not seen since an outage of the supers).
     /// Rounds from before release 0.6.0 do not record them.
-    #[serde(default)]
-    #[schema(required = true)]
     pub exceptions: Vec<Cow<'static, str>>,
     /// The reward policy's part; null if there was none, or if `points` is null.
     pub reward_policy: Option<PolicyPart>,
@@ -66,34 +61,22 @@ pub struct Explanation {
     /// The member's situation after the last settled round.
     pub now: Situation,
     /// Its uptime beside the network's median, and its forecast, after the last settled round.
-    #[serde(default)]
-    #[schema(required = true)]
     pub reliability: ReliabilityView,
     /// The rounds of its bans, oldest first. Each can be explained.
     pub ban_rounds: Vec<u64>,
     /// Its last 5 outages, newest first, whichever round is explained.
-    #[serde(default)]
-    #[schema(required = true)]
     pub outages: Vec<OutageView>,
     /// Its outages in the last 7 days, without maintenance.
-    #[serde(default)]
-    #[schema(required = true)]
     pub outages_7d: OutageSum,
     /// Its claims and penalties, whichever round is explained.
-    #[serde(default)]
-    #[schema(required = true)]
     pub claims: Claims,
     /// Its current or latest loss of good standing, whichever round is explained; null if history has none.
     pub last_incident: Option<IncidentView>,
     /// What failed in the last settled round, or led to the member's ban, whichever round is explained; null if nothing did.
     pub cause: Option<Cause>,
     /// What the owner can do now, the most urgent first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub advice: Vec<Advice>,
     /// The sentences of `text` without the advice, in parts that a page can lay out.
-    #[serde(default)]
-    #[schema(required = true)]
     pub sections: Vec<Section>,
     /// All this in sentences for the node's owner. Their wording may change.
     pub text: Vec<Paragraph>,
@@ -226,8 +209,6 @@ pub struct Situation {
     #[serde(flatten)]
     pub state: StateView,
     /// Whether the active reward policy has paid any node.
-    #[serde(default)]
-    #[schema(required = true)]
     pub pays: bool,
     /// Those of its labels that an active policy reads as numbers, such as `{"bytes": "6000000000"}`.
     #[serde(default)]
@@ -235,18 +216,12 @@ pub struct Situation {
     /// The last settled round.
     pub round: u64,
     /// What the supers saw in it: `served`, `failed_check`, `no_answer`, `not_seen`, or `unobserved` if nobody could look.
-    #[serde(default)]
-    #[schema(required = true)]
     pub observation: Cow<'static, str>,
     /// That round in one word: `up`, `down`, `doubtful` (the supers may be the cause), `maintenance`, `unobserved` or `out`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub condition: Cow<'static, str>,
     /// Why that round gave no strike; null if the member served, was to blame, or is out of the queue.
-    #[serde(default)]
     pub excuse: Option<RoundExcuse>,
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
-    #[serde(default)]
     pub last_served_ms: Option<u64>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
     pub standing: Cow<'static, str>,
@@ -257,13 +232,10 @@ pub struct Situation {
     /// Whether it is out of the queue, and has not connected again.
     pub out: bool,
     /// Whether its owner has retired the node.
-    #[serde(default)]
-    #[schema(required = true)]
     pub retired: bool,
     /// When and why an operator expelled its key; null if it is not expelled.
     pub expelled: Option<KeyView>,
     /// Its row, if it is a listed member, which runs no follower; otherwise null.
-    #[serde(default)]
     pub list: Option<ListMembership>,
     /// The key that owns its points; null if that is its own key, or if it is listed and nobody has claimed it.
     pub owner: Option<String>,
@@ -272,18 +244,12 @@ pub struct Situation {
     /// The address to which payouts assign its points; null if its owner has set none.
     pub payout_address: Option<String>,
     /// Total of its points that payouts took and did not return.
-    #[serde(default)]
-    #[schema(required = true)]
     pub paid_out: i64,
     /// Its last 16 earlier keys, oldest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub former_keys: Vec<FormerKey>,
     /// Whether its endpoint is in the pool; null if checks are off.
     pub in_pool: Option<bool>,
     /// Whether it is in the pool without a current pass.
-    #[serde(default)]
-    #[schema(required = true)]
     pub old_in_pool: bool,
     /// Its endpoint as `host:port` with the prefix of paths; null if it has none, if checks are off, or if it is not in the
     /// pool and addresses are hidden. A listed member always has its URL here.
@@ -297,8 +263,6 @@ pub struct Situation {
     /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
     pub objection: Option<Cow<'static, str>>,
     /// Whether its owner can make an objection now.
-    #[serde(default)]
-    #[schema(required = true)]
     pub may_object: bool,
     /// When the pause after a rejected objection ends, ms since 1970; null if there is no such pause.
     pub may_object_ms: Option<u64>,
@@ -309,8 +273,6 @@ pub struct Situation {
     /// Remaining rounds of probation; null if it is not on probation.
     pub probation_left: Option<u32>,
     /// Number of suspect rounds in a row up to the last settled one, since an operator last accepted a round.
-    #[serde(default)]
-    #[schema(required = true)]
     pub suspect_rounds: u32,
     /// `suspended` or `banned`, if a guardrail held this move in the last settled round and it still waits for an
     /// operator; otherwise null.
@@ -318,15 +280,11 @@ pub struct Situation {
     /// A problem that needs attention; null if there is none.
     pub warning: Option<String>,
     /// All that is wrong with it, as in its detail.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<NodeWarning>,
     /// The limit of capacity at which a super refuses it; null if it has a place at any super.
-    #[serde(default)]
     #[schema(required = true)]
     pub refused: Option<String>,
     /// Why a super refuses its connections, at a limit or otherwise; null if it has a place at any super.
-    #[serde(default)]
     #[schema(required = true)]
     pub refusal: Option<RefusalView>,
     /// The worse standings that it reaches if it misses all rounds from now on; empty while an excuse delays the misses.
@@ -336,8 +294,6 @@ pub struct Situation {
     /// `suspended` or `banned`, if a guardrail would hold this move for the rest of these rounds; otherwise null.
     pub held_ahead: Option<Cow<'static, str>>,
     /// Whether the round after these would be suspect.
-    #[serde(default)]
-    #[schema(required = true)]
     pub suspect_ahead: bool,
 }
 
@@ -360,8 +316,6 @@ pub struct Paragraph {
     /// Plain text. It may contain texts of policies and operators.
     pub sentences: Vec<String>,
     /// Whether it is evidence, which a reader needs only on request.
-    #[serde(default)]
-    #[schema(required = true)]
     pub evidence: bool,
 }
 
@@ -424,8 +378,6 @@ pub struct Section {
     /// The sentences. The texts of a sentence's parts, joined without spaces, are the sentence in plain text.
     pub sentences: Vec<Vec<Span>>,
     /// Whether it is evidence, which a reader needs only on request.
-    #[serde(default)]
-    #[schema(required = true)]
     pub evidence: bool,
 }
 

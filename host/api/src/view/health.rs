@@ -156,12 +156,8 @@ pub struct NetworkHealth {
     /// Number of endpoints in the pool; null unless a check is active.
     pub pool: Option<u64>,
     /// Of `nodes`, those that have served within a day, by their condition in the last settled round.
-    #[serde(default)]
-    #[schema(required = true)]
     pub active: Conditions,
     /// Number of the other `nodes`. They do not change the verdict.
-    #[serde(default)]
-    #[schema(required = true)]
     pub inactive: u64,
 }
 

@@ -27,9 +27,7 @@ pub struct RoundSummary {
     /// Why the round is suspect: `many_missing`, `lag`, `leader_change`, `disagreement`, `cut_off`, `checks`.
     pub causes: Vec<Cow<'static, str>>,
     /// The counts to show to people. Unlike `up`, `down` and `unknown`, which policies get, no excuse changes them.
-    // Older releases do not send this field.
-    #[schema(value_type = NodeCounts)]
-    pub nodes: Option<NodeCounts>,
+    pub nodes: NodeCounts,
     /// Number of members that answered, and passed their check if checks were enforced.
     pub up: u32,
     /// Number of members that did not answer or failed an enforced check, without an excuse.
@@ -37,8 +35,6 @@ pub struct RoundSummary {
     /// Number of members that did not serve, and had an excuse.
     pub unknown: u32,
     /// Number of banned members outside of the queue, without retired and expelled ones; 0 before feature level 5.
-    #[serde(default)]
-    #[schema(required = true)]
     pub banned: u32,
     /// The checks of services; null if they were off.
     pub checks: Option<RoundChecks>,
@@ -74,12 +70,6 @@ pub struct Digests {
 }
 
 impl RoundSummary {
-    /// The field `nodes`, or the presence from a super of an earlier release.
-    pub fn node_counts(&self) -> NodeCounts {
-        let [up, down, unknown] = [self.up, self.down.saturating_add(self.banned), self.unknown].map(u64::from);
-        self.nodes.unwrap_or(NodeCounts { up, down, unknown, ..NodeCounts::default() })
-    }
-
     /// Converts a round from history.
     pub fn of(record: &RoundRecord) -> Self {
         let digest = |slot: Slot| {
@@ -94,7 +84,7 @@ impl RoundSummary {
             time_ms: record.now_ms,
             suspect: record.guard_result.is_suspect(),
             causes: cause_names(record.guard_result.causes).map(Cow::from).collect(),
-            nodes: Some(NodeCounts::of(record)),
+            nodes: NodeCounts::of(record),
             up,
             down,
             unknown,

@@ -25,12 +25,8 @@ pub struct RewardView {
     /// Total of points ever claimed or paid out: `claimed_to_wallets` plus `paid_out`.
     pub claimed: i64,
     /// The part of `claimed` that went to wallets.
-    #[serde(default)]
-    #[schema(required = true)]
     pub claimed_to_wallets: i64,
     /// The part of `claimed` that payouts took and did not return.
-    #[serde(default)]
-    #[schema(required = true)]
     pub paid_out: i64,
     /// Total of penalties ever paid.
     pub penalties: i64,
@@ -241,8 +237,6 @@ pub struct Paid {
     /// Balance of the wallet after the claim.
     pub wallet: i64,
     /// Whether an earlier request has moved these points, so that this one has moved none.
-    #[serde(default)]
-    #[schema(required = true)]
     pub repeated: bool,
 }
 
@@ -258,7 +252,5 @@ pub struct TransferDone {
     /// Balance of the signer's wallet after the transfer.
     pub wallet: i64,
     /// Whether an earlier request has moved these points, so that this one has moved none.
-    #[serde(default)]
-    #[schema(required = true)]
     pub repeated: bool,
 }

@@ -22,8 +22,6 @@ pub struct HandoverView {
     /// One warning for each memory that the change would leave unused or delete.
     pub warnings: Vec<String>,
     /// What else to know, such as that the policy gets a copy. No command asks because of a note.
-    #[serde(default)]
-    #[schema(required = true)]
     pub notes: Vec<String>,
 }
 
@@ -46,7 +44,7 @@ pub struct MemoriesView {
     pub present: Option<PresentMemoryView>,
     /// The memory that was saved last; null if there is none.
     pub saved: Option<SavedMemoryView>,
-    /// The other saved memories, the latest first. Null while the slot can save only one, because not all supers are upgraded.
+    /// The other saved memories, the latest first. Null below feature level 13, where a slot saves only one.
     pub earlier: Option<Vec<SavedMemoryView>>,
 }
 
@@ -56,8 +54,6 @@ pub struct PresentMemoryView {
     /// The schema of the active policy.
     pub schema: MemorySchemaView,
     /// All schemas that share its rows, the oldest first. Fields that a later one has added wait for that version.
-    #[serde(default)]
-    #[schema(required = true)]
     pub shared_by: Vec<MemorySchemaView>,
     /// The last round in which a policy decided with it; 0 if there was none. Null once the active policy has done so.
     pub updated_round: Option<u64>,
@@ -75,8 +71,6 @@ pub struct SavedMemoryView {
     /// Its layout.
     pub schema: MemorySchemaView,
     /// All schemas that share its rows, the oldest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub shared_by: Vec<MemorySchemaView>,
     /// The last round in which a policy decided with it; null if an earlier release saved it.
     pub updated_round: Option<u64>,
@@ -135,29 +129,27 @@ impl From<Memories> for MemoriesView {
 impl MemoriesView {
     /// Lets a client apply the kernel's rule to a policy that the cluster does not know. `None` if a digest is invalid.
     pub fn to_memories(&self) -> Option<Memories> {
-        let saves_several = self.earlier.is_some();
         let present = match &self.present {
             Some(present) => Some(PresentMemory {
                 schema: present.schema.to_schema()?,
-                layout: to_layout(&present.shared_by, &present.schema)?,
+                layout: to_layout(&present.shared_by)?,
                 has_bytes: present.has_bytes,
                 members_with_strikes: present.members_with_strikes,
                 updated_round: present.updated_round.map(RoundId),
-                // An earlier release takes the present memory for up to date.
-                age_ms: if saves_several { present.age_ms } else { Some(0) },
+                age_ms: present.age_ms,
             }),
             None => None,
         };
 
         let saved = self.saved.iter().chain(self.earlier.iter().flatten()).map(|saved| {
             Some(SavedMemory {
-                layout: to_layout(&saved.shared_by, &saved.schema)?,
+                layout: to_layout(&saved.shared_by)?,
                 updated_round: RoundId(saved.updated_round.unwrap_or(0)),
                 age_ms: saved.age_ms,
                 waiting_from: saved.waiting_from,
             })
         });
-        Some(Memories { present, saved: saved.collect::<Option<_>>()?, saves_several })
+        Some(Memories { present, saved: saved.collect::<Option<_>>()?, saves_several: self.earlier.is_some() })
     }
 }
 
@@ -168,9 +160,8 @@ impl MemorySchemaView {
     }
 }
 
-/// An earlier release sends only `schema`.
-fn to_layout(shared_by: &[MemorySchemaView], schema: &MemorySchemaView) -> Option<Layout> {
-    let (newest, earlier) = shared_by.split_last().unwrap_or((schema, &[]));
+fn to_layout(shared_by: &[MemorySchemaView]) -> Option<Layout> {
+    let (newest, earlier) = shared_by.split_last()?;
     let earlier = earlier.iter().map(MemorySchemaView::to_schema).collect::<Option<_>>()?;
     Some(Layout { newest: newest.to_schema()?, earlier })
 }

@@ -27,8 +27,6 @@ pub struct BanNow {
     /// Whether the last round is settled: the member may return on probation, but has not connected yet.
     pub over: bool,
     /// Whether the ban does not explain the member's silence: it was down before the ban, or has not returned in time.
-    #[serde(default)]
-    #[schema(required = true)]
     pub missing: bool,
 }
 
@@ -49,8 +47,6 @@ pub struct NodeDetail {
     /// Its outage that lasts; null if there is none.
     pub outage: Option<OutageView>,
     /// Whether `outage` has had more than one failed round, so that it is worth a message.
-    #[serde(default)]
-    #[schema(required = true)]
     pub outage_confirmed: bool,
     /// Digest of the policy that decided its standing.
     pub decided_by: Option<String>,
@@ -81,8 +77,6 @@ pub struct NodeDetail {
     pub warning: Option<String>,
     /// What the warning is about: `suspension`, `ban`, `hold`, `failed_check`, `outdated`, `unpaid`, `no_points` or
     /// `certificate`. Unlike its text, these stay the same during a countdown.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warning_causes: Vec<Cow<'static, str>>,
     /// The end of the certificate that the warning names, ms since 1970; null if it names none.
     pub certificate_until_ms: Option<u64>,
@@ -104,8 +98,6 @@ pub struct NodeDetail {
     /// The service that its follower declares; null if there is none, or if `endpoint` is null.
     pub service: Option<ServiceView>,
     /// Whether an operator approved `endpoint`. It then replaces the declared service.
-    #[serde(default)]
-    #[schema(required = true)]
     pub endpoint_approved: bool,
     /// The name that checks send in the header `Host` and in TLS; null if there is none, or if `endpoint` is null.
     pub server_name: Option<String>,

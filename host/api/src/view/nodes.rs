@@ -96,12 +96,8 @@ pub struct NodeView {
     /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
     pub standing: Option<Cow<'static, str>>,
     /// Whether it has a ban that is not over. A listed member then has the standing `suspended`, because it is still checked.
-    #[serde(default)]
-    #[schema(required = true)]
     pub banned: bool,
     /// Whether it is `banned`, but the ban's last round is settled. That standing stays until the member returns.
-    #[serde(default)]
-    #[schema(required = true)]
     pub ban_ended: bool,
     /// For a follower: whether it has a stream to this super, or answered another super in the last settled round. For
     /// a super: whether it answers the leader. For a validator: whether it has a stream to this super. For a bootstrap
@@ -110,59 +106,41 @@ pub struct NodeView {
     /// Whether the node is in the queue.
     pub queued: bool,
     /// Whether its owner has retired the node.
-    #[serde(default)]
-    #[schema(required = true)]
     pub retired: bool,
     /// Whether an operator has expelled its key permanently.
-    #[serde(default)]
-    #[schema(required = true)]
     pub expelled: bool,
     /// The points that it has earned and not lost: its balance, and all that was claimed or paid out. Null for other roles
     /// than followers.
-    #[serde(default)]
     pub points: Option<i64>,
     /// The key that owns its points; null if that is its own key.
     pub owner: Option<String>,
     /// The address to which its points are paid out; null if it has none. `payouts.hide_addresses` can make it `hidden`.
     pub payout_address: Option<String>,
     /// Whether payouts leave the node out, because `payouts.addresses` requires another form than that of its address.
-    #[serde(default)]
-    #[schema(required = true)]
     pub payout_address_refused: bool,
     /// Its row, if it is a listed member; otherwise null. A listed member is never `connected`, and has no `ip` and no pings.
-    #[serde(default)]
     #[schema(required = true)]
     pub list: Option<ListMembership>,
     /// Its labels, such as `{"country": "DE"}`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub labels: BTreeMap<String, String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
     pub next_key: Option<String>,
     /// Its last 16 earlier keys, oldest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub former_keys: Vec<FormerKey>,
     /// A follower's last settled round, as its uptime counts it: `up`; `down`; `doubtful` if the supers may be the cause;
     /// `maintenance`; `unobserved`; `out` if it was banned or had left. Null for other roles.
-    #[serde(default)]
     pub condition: Option<Cow<'static, str>>,
     /// What the supers saw in that round, with or without blame: `served`, `failed_check`, `no_answer`, `not_seen` or
     /// `unobserved`. Null for other roles than followers.
-    #[serde(default)]
     pub observation: Option<Cow<'static, str>>,
     /// Why it got no strike in that round; null if it served, is to blame, or is not in the queue.
-    #[serde(default)]
     pub excuse: Option<RoundExcuse>,
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
-    #[serde(default)]
     pub last_served_ms: Option<u64>,
     /// What policies got for the last settled round: `up` or `down`; null if it had an excuse not to serve. If checks
     /// are enforced, a node that answered and failed its check is `down`.
     pub presence: Option<Cow<'static, str>>,
     /// Whether it answered a ping in the last settled round. If it is `down` nevertheless, it failed its check.
-    #[serde(default)]
-    #[schema(required = true)]
     pub answered: bool,
     /// The last settled round when it first joined; null for a super, or if no round was settled yet.
     pub joined_round: Option<u64>,
@@ -184,14 +162,10 @@ pub struct NodeView {
     /// Its service as a URL; null if `endpoint` is null, or if no scheme is known.
     pub url: Option<String>,
     /// Whether its endpoint is in the pool.
-    #[serde(default)]
-    #[schema(required = true)]
     pub in_pool: bool,
     /// One of its latest checks that has the merged outcome; null if no super checked it.
     pub check: Option<CheckView>,
     /// What else is wrong with it, beside `state_cause`. In a list, a failed check is named only if it was in the last round.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<NodeWarning>,
 }
 
@@ -354,6 +328,5 @@ pub struct Removed {
     /// Number of members that can still be removed. One request removes at most 10,000.
     pub remaining: u64,
     /// The earned points of those members. A removal moves them to wallets, which no payout covers.
-    #[serde(default)]
     pub remaining_points: Option<i64>,
 }

@@ -127,8 +127,6 @@ pub struct OutageGroup {
     /// Up to 3 causes, the most frequent one first.
     pub causes: Vec<CauseCount>,
     /// Number of the outages with further causes.
-    #[serde(default)]
-    #[schema(required = true)]
     pub other_causes: u64,
     /// The outages of up to 5 of the nodes, by name.
     pub outages: Vec<NodeOutage>,

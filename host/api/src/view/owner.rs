@@ -6,7 +6,7 @@ use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::owner::objection::Objection;
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
-use kernel::{Feature, NodeId, State};
+use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -147,7 +147,7 @@ pub struct ObjectionView {
     pub answer: Option<String>,
     /// When the operator answered, ms since 1970; null while the objection is open.
     pub answered_ms: Option<u64>,
-    /// Its number among the member's objections, by which an answer names it; null before feature level 5.
+    /// Its number among the member's objections, by which an answer names it.
     pub number: Option<u32>,
     /// The member's standing when the owner objected; null if it is not known. A member that was neither `suspended`
     /// nor `banned` objects to a decision that was over.
@@ -159,7 +159,7 @@ pub struct ObjectionView {
     /// The reason for the contested decision; null if it is not known.
     pub contested_reason: Option<String>,
     /// Whether the member's suspension, ban or probation comes from the contested decision. If not, accepting the
-    /// objection changes no standing. Null from releases before 0.6.0.
+    /// objection changes no standing. Null if the cluster no longer has the member.
     pub in_force: Option<bool>,
 }
 
@@ -179,7 +179,7 @@ impl ObjectionView {
             status: objection.status().name().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
-            number: state.has(Feature::NumberedObjections).then(|| objection.number()),
+            number: Some(objection.number()),
             contested_standing: contested.map(|contested| contested.standing.name().into()),
             contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
             contested_until_round: objection.ban_until.map(|until| until.0),

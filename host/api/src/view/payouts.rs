@@ -60,8 +60,6 @@ pub struct PayoutView {
     /// Digest of the rows, which the cluster's state has too.
     pub digest: String,
     /// The rows whose points went back to their members.
-    #[serde(default)]
-    #[schema(required = true)]
     pub returned: MembersAndPoints,
     /// Its period and price.
     #[serde(flatten)]
@@ -110,8 +108,6 @@ pub struct Payouts {
     /// The sum of the points of all payouts, on all pages, without returned rows.
     pub total_points: i64,
     /// Whether the network makes payouts: one is closed, or the setting `payouts.addresses` requires a form.
-    #[serde(default)]
-    #[schema(required = true)]
     pub makes_payouts: bool,
     /// The neighbouring pages.
     #[serde(flatten)]
@@ -134,8 +130,6 @@ pub struct PayoutRowView {
     /// What the points are worth; null if the payout has no price. The rows of an address add up to its transfer.
     pub amount: Option<String>,
     /// Whether the points went back to the member, so that this row must not be paid.
-    #[serde(default)]
-    #[schema(required = true)]
     pub returned: bool,
     /// Set in a preview if the member's last payment did not go to this address; otherwise null.
     pub address_change: Option<AddressChange>,

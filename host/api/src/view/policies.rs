@@ -7,7 +7,7 @@ use kernel::base::format::format_utc;
 use kernel::policies::interface::{Fault, FaultKind, Slot};
 use kernel::policies::memory::handover::{Handover, Switch};
 use kernel::policies::{PolicyFailure, PolicyRow, ScheduledActivation};
-use kernel::{Digest, Feature, RoundId, RoundRecord, State};
+use kernel::{Digest, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -145,14 +145,12 @@ pub struct SlotView {
     /// reverts to the previous policy if that is safe; see `stays_because` in `failures`.
     pub faults: Vec<SlotFault>,
     /// The latest fault of each policy and kind, oldest first. An operator's activation or rollback empties the list.
-    #[serde(default)]
-    #[schema(required = true)]
     pub failures: Vec<FailureView>,
     /// Number of all faults since the cluster was created.
     pub faults_total: u64,
     /// Whether moves are paused until an operator accepts them, because they exceed the limit over time.
     pub held: bool,
-    /// What the slot's policies have stored. Null in the slots `signing` and `check`, and until all supers are upgraded.
+    /// What the slot's policies have stored. Null in the slots `signing` and `check`.
     pub memory: Option<MemoriesView>,
 }
 
@@ -196,12 +194,8 @@ pub struct PolicyView {
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
     /// What the policy does, and what its config means.
-    #[serde(default)]
-    #[schema(required = true)]
     pub about: PolicyAbout,
     /// What changes if it replaces the active policy, by an activation or a rollback. Empty for the active one.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
 }
 
@@ -399,16 +393,12 @@ pub struct ScheduledView {
     /// The first round that it decides.
     pub round: u64,
     /// Estimated start of that round, ms since 1970. It moves if the length of rounds changes.
-    // Older releases do not send this field.
-    #[schema(value_type = u64)]
-    pub from_ms: Option<u64>,
+    pub from_ms: u64,
     /// Whether the cluster reverts to it automatically, because the active policy failed too often.
     pub returned: bool,
     /// Whether it was activated without the notice period of the settings.
     pub emergency: bool,
     /// Whether a rollback would only cancel this change, and keep the active policy.
-    #[serde(default)]
-    #[schema(required = true)]
     pub cancellable: bool,
 }
 
@@ -418,7 +408,7 @@ impl ScheduledView {
             digest: scheduled.policy.map(|digest| digest.to_string()),
             policy: PolicyView::find(scheduled.policy, PolicyState::Scheduled, state),
             round: scheduled.round.0,
-            from_ms: Some(state.round_start_ms(scheduled.round)),
+            from_ms: state.round_start_ms(scheduled.round),
             returned: scheduled.is_rollback,
             emergency: scheduled.emergency,
             cancellable: state.cancellable(slot).is_some(),
@@ -438,7 +428,6 @@ impl SlotView {
         let used = [row.active, row.previous, scheduled, shadow];
         let staged =
             state.policies.iter().filter(|(digest, policy)| policy.slot == slot && !used.contains(&Some(**digest)));
-        let has_memories = Slot::OF_ROUNDS.contains(&slot) && state.has(Feature::MemoryBySchema);
 
         Self {
             active: PolicyView::find(row.active, PolicyState::Active, state),
@@ -451,7 +440,7 @@ impl SlotView {
             failures: row.failures().iter().map(|failure| FailureView::of(slot, failure, state, rounds)).collect(),
             faults_total: row.faults_total,
             held: row.has_held_moves,
-            memory: has_memories.then(|| state.memories(slot).into()),
+            memory: Slot::OF_ROUNDS.contains(&slot).then(|| state.memories(slot).into()),
         }
     }
 }

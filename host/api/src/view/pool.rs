@@ -113,11 +113,11 @@ pub struct PoolView {
     /// How the active check reaches services without a scheme of their own: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
     pub transport: Option<Cow<'static, str>>,
     /// Identifies the cluster and the selected class, labels and list. An absence means a removal only between two
-    /// answers with the same scope. Null from supers of earlier releases.
+    /// answers with the same scope.
     pub scope: Option<String>,
     /// The other members of the selected class, labels and list that have a service, unless they were removed or
     /// banned, have retired, or fail while any member of the cluster passes. A client that keeps an earlier list must
-    /// drop each member that is neither here nor in `entries`. Null from supers of earlier releases.
+    /// drop each member that is neither here nor in `entries`.
     pub candidates: Option<Vec<PoolCandidate>>,
     /// The endpoints, ordered by the members' public keys.
     pub entries: Vec<PoolEntryView>,
@@ -133,14 +133,12 @@ pub struct PoolEntryView {
     /// Class that the operator assigned.
     pub class: u32,
     /// How its service is reached: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
-    #[serde(default)]
     pub scheme: Option<String>,
     /// `host:port`, with an IPv6 address in brackets.
     pub address: String,
     /// An IP address without brackets, or a DNS name that an operator approved or listed.
     pub host: String,
     /// The IP address at which the service passed, without brackets; null if that is not known for a name.
-    #[serde(default)]
     pub ip: Option<String>,
     /// The IPv6 address at which its name passed too; absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,16 +152,10 @@ pub struct PoolEntryView {
     /// The name that checks send in the header `Host` and in TLS; null if they send only the address.
     pub server_name: Option<String>,
     /// Whether it is in the pool without a current pass, because no service does better or it could not be checked.
-    #[serde(default)]
-    #[schema(required = true)]
     pub old: bool,
     /// The member's labels. A value may be a list with commas.
-    #[serde(default)]
-    #[schema(required = true)]
     pub labels: BTreeMap<String, String>,
     /// Who set the endpoint, and when.
-    #[serde(default)]
-    #[schema(required = true)]
     pub origin: EndpointOrigin,
 }
 

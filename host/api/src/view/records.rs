@@ -184,7 +184,7 @@ pub enum ImportRefusal {
     #[error("their place contradicts the records that the node stores")]
     Conflict,
     /// A reason of another release.
-    #[error("the node has refused the request that contained them")]
+    #[error("the node has refused them for a reason that this release does not know")]
     #[serde(other)]
     Other,
 }
@@ -293,7 +293,7 @@ pub struct Submitted {
     /// Proof of the verdict; null until the record is sealed.
     pub certificate: Option<CertificateView>,
     /// Points that the author has paid, once, and also for a refused record. Null if it is not known: for a repetition
-    /// after the record's expiry, or with supers before 0.11.0.
+    /// after the record's expiry.
     #[serde(default)]
     pub fee: Option<i64>,
     /// Always null: the fee does not limit how long the record is stored.
@@ -318,10 +318,8 @@ pub struct RecordsPage {
     /// The records, ordered by cluster incarnation and then by sequence number.
     pub records: Vec<RecordView>,
     /// `false` if sealed records that belong on this page may be missing, because this node does not have them.
-    /// Releases before 0.10.0 do not send it.
-    #[serde(default)]
     pub complete: Option<bool>,
-    /// Why the page is not complete. Releases before 0.11.0 do not send it.
+    /// Why the page is not complete; absent if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<super::MissingRecords>,
     /// Sequence number of the first record before the end of this page that is not sealed yet, or that this node

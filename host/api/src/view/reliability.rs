@@ -164,16 +164,10 @@ pub struct UptimeShare {
     /// `rounds_up` in per cent of `rounds`, where each round weighs its length.
     pub percent: Percent,
     /// Of `rounds`, the doubtful ones: the supers saw no service, but may be the cause.
-    #[serde(default)]
-    #[schema(required = true)]
     pub suspect: u64,
     /// Rounds without service during declared maintenance. They are not among `rounds`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub maintenance: u64,
     /// Rounds in which no super could look. They are not among `rounds`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub unknown: u64,
     /// The weights of all these rounds, from which `percent` follows. A round weighs its length in ms; below feature
     /// level 15, it weighs 1.

@@ -27,16 +27,11 @@ pub struct RestoreStatus {
     /// The report, while it waits for an admin.
     pub unconfirmed: Option<RestoreView>,
     /// The report, once an admin has confirmed it.
-    #[serde(default)]
     #[schema(required = true)]
     pub confirmed: Option<RestoreView>,
     /// The names of the supers that the restore has kept, and that have neither rejoined nor been given up.
-    #[serde(default)]
-    #[schema(required = true)]
     pub awaited_supers: Vec<String>,
     /// The reports of validators that the cluster has lost history. Payouts wait until the cluster is restored.
-    #[serde(default)]
-    #[schema(required = true)]
     pub missing_rounds: Vec<MissingRoundsView>,
 }
 
@@ -54,7 +49,6 @@ pub struct MissingRoundsView {
     /// When it did, ms since 1970.
     pub time_ms: u64,
     /// The sealed batch whose certificate it has sent, which stops records; null if it reports rounds or a restore.
-    #[serde(default)]
     #[schema(required = true)]
     pub sealed_batch: Option<u64>,
 }
@@ -124,8 +118,6 @@ pub struct ChangesAfterBackup {
     /// The keys or names of the first 5.
     pub examples: Vec<String>,
     /// All of them. After a restore by release 0.7.0, only the first 5.
-    #[serde(default)]
-    #[schema(required = true)]
     pub changes: Vec<ChangeAfterBackup>,
 }
 

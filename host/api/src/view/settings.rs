@@ -20,8 +20,6 @@ pub struct SettingsView {
     pub settings: BTreeMap<Cow<'static, str>, Value>,
     /// The active settings that have a unit, in words: `30 %`, `1 min 40 s`, `64 MiB`. If 0 stands for a derived value,
     /// this is the derived value.
-    #[serde(default)]
-    #[schema(required = true)]
     pub readable: BTreeMap<String, String>,
     /// The next change; null if there is none.
     pub next: Option<SettingsNext>,
@@ -47,8 +45,6 @@ pub struct SettingsNext {
     #[schema(value_type = Object)]
     pub settings: BTreeMap<Cow<'static, str>, Value>,
     /// The same keys, with their old and new values.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
 }
 
@@ -129,8 +125,6 @@ pub struct SettingKeyView {
     pub default: u64,
     /// The values of a setting that is a word, such as `checks.mode`; otherwise empty. `min`, `max` and `default` are then
     /// positions in this list.
-    #[serde(default)]
-    #[schema(required = true)]
     pub words: Vec<String>,
 }
 

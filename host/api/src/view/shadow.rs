@@ -124,8 +124,6 @@ pub struct DiffersView {
     pub shadow_points: i64,
     /// Number of rounds in which the member was banned in reality, but not in the simulation. It was not pinged in
     /// these rounds, so its simulated points for them are unknown.
-    #[serde(default)]
-    #[schema(required = true)]
     pub unseen_rounds: u64,
 }
 

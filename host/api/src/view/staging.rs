@@ -34,14 +34,10 @@ pub struct StagedView {
     pub handover: Option<HandoverView>,
     /// What the policy would drop, perhaps by mistake: config keys that return to their defaults, and values of labels
     /// that it asks for and no member has.
-    #[serde(default)]
-    #[schema(required = true)]
     pub notes: Vec<String>,
     /// Number of members with memory of the active policy that this policy would not take over.
     pub memory_empty: u64,
     /// Number of members whose strikes would be reset, because another policy counted them; 0 if strikes are kept.
-    #[serde(default)]
-    #[schema(required = true)]
     pub strikes_reset: u64,
     /// The slot's oldest candidate, if it was removed: a slot has at most four.
     pub removed: Option<RemovedView>,
@@ -50,17 +46,11 @@ pub struct StagedView {
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
     /// What the policy does, and what its config means.
-    #[serde(default)]
-    #[schema(required = true)]
     pub about: PolicyAbout,
     /// What changes if it replaces the active policy.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
     /// What to know before an activation, such as a fault in a rehearsal, or that the policy would have paid nobody in the
     /// last round. It is staged anyway.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<String>,
     /// What the policy was tried on; null for a check.
     pub rehearsed: Option<Rehearsed>,
@@ -146,16 +136,10 @@ pub struct DryRunView {
     /// Who has approved `digest`, and who has not; null if policies need no approval.
     pub approvals: Option<ApprovalsView>,
     /// What the policy does, and what its config means.
-    #[serde(default)]
-    #[schema(required = true)]
     pub about: PolicyAbout,
     /// What changes if it replaces the active policy.
-    #[serde(default)]
-    #[schema(required = true)]
     pub diff: Vec<Difference>,
     /// What the policy would drop, such as config keys that return to their defaults.
-    #[serde(default)]
-    #[schema(required = true)]
     pub notes: Vec<String>,
     /// The memory that it would get if it were activated now. `differences` begins with the memory of a past round.
     pub handover: Option<HandoverView>,

@@ -12,7 +12,7 @@ use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Cause, CauseKind, MemberChecks, NodeView, non_empty};
+use super::{Cause, CauseKind, MemberChecks, non_empty};
 use crate::text::after_standing;
 
 kernel::named_enum! {
@@ -77,10 +77,15 @@ impl NodeState {
         match cluster.facts_of(member).condition {
             Condition::Up if member.hot.standing == Standing::Suspended => Self::Suspended,
             Condition::Up if expects_traffic() && !cluster.is_in_pool(member) => Self::NoTraffic,
+            Condition::Up => Self::Up,
+            Condition::Down => Self::Down,
+            Condition::Doubtful => Self::Doubtful,
+            Condition::Maintenance => Self::Maintenance,
+            Condition::Unobserved => Self::Unknown,
             // A listed member cannot stay away: it returns to the queue with the next settlement.
             Condition::Out if member.is_listed() && member.lasting_outage().is_some() => Self::Down,
             Condition::Out if member.is_listed() => Self::Unknown,
-            condition => Self::of_condition(condition),
+            Condition::Out => Self::Absent,
         }
     }
 
@@ -89,36 +94,6 @@ impl NodeState {
         let state = Self::of(node, member, cluster);
         let is_final = matches!(state, Self::Expelled | Self::Retired);
         if member.is_banned(cluster.meta.settled) && !is_final { Self::Banned } else { state }
-    }
-
-    /// The state in an answer. A super of an earlier release sends none, so its other fields give the nearest one.
-    pub fn of_view(view: &NodeView) -> Option<Self> {
-        if view.state.state.is_some() {
-            return view.state.state;
-        }
-
-        let flags = [
-            (view.expelled, Self::Expelled),
-            (view.retired, Self::Retired),
-            (view.list.as_ref().is_some_and(|list| list.dropped), Self::Dropped),
-            (view.outdated.is_some(), Self::Outdated),
-        ];
-        if let Some((_, state)) = flags.into_iter().find(|(is_set, _)| *is_set) {
-            return Some(state);
-        }
-
-        Condition::parse(view.condition.as_deref()?).map(Self::of_condition)
-    }
-
-    const fn of_condition(condition: Condition) -> Self {
-        match condition {
-            Condition::Up => Self::Up,
-            Condition::Down => Self::Down,
-            Condition::Doubtful => Self::Doubtful,
-            Condition::Maintenance => Self::Maintenance,
-            Condition::Unobserved => Self::Unknown,
-            Condition::Out => Self::Absent,
-        }
     }
 
     /// The state for which a super refuses a follower; `None` if the refusal has another reason.
@@ -210,7 +185,7 @@ impl StateFilter {
 /// A member's state, with its cause and its beginning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StateView {
-    /// The state to show to people; null for a node that is no member, and from a super of an earlier release.
+    /// The state to show to people; null for a node that is no member.
     pub state: Option<NodeState>,
     /// Why it has that state, as it follows the node's name: `failed its check: answered 404`. Null if it is `up`. The
     /// wording may change.

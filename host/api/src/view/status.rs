@@ -137,8 +137,6 @@ pub struct GroupStatus {
     /// The URL that this super announces to the owners of nodes; null if it announces none.
     pub public_url: Option<String>,
     /// The version of the rules and of the stored data. It rises when all supers run a release that supports it.
-    #[serde(default)]
-    #[schema(required = true)]
     pub feature_level: u32,
     /// The current Raft term.
     pub term: u64,
@@ -160,8 +158,6 @@ pub struct GroupStatus {
     pub held: Vec<Cow<'static, str>>,
     /// Limits that an operator has lowered so far that a policy's answers are rejected. Until such a limit is raised
     /// again, the decisions of that policy are neutral: they change nothing.
-    #[serde(default)]
-    #[schema(required = true)]
     pub refused_by: Vec<String>,
     /// Deviation of this machine's clock from the cluster's time, ms; negative if it is behind. Null if it is small.
     pub clock_off_ms: Option<i64>,
@@ -176,47 +172,33 @@ pub struct GroupStatus {
     /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.
-    // Older releases do not send this field.
-    #[schema(value_type = usize)]
-    pub voters: Option<usize>,
+    pub voters: usize,
     /// Number of voters that answer; null if this super does not know.
     pub voters_answering: Option<usize>,
     /// Number of supers that take no part in rounds, for example while they compile their policies.
-    #[serde(default)]
-    #[schema(required = true)]
     pub voters_outside_rounds: usize,
     /// Number of validators that are connected to this super.
-    // Older releases do not send this field.
-    #[schema(value_type = usize)]
-    pub validators_connected: Option<usize>,
+    pub validators_connected: usize,
     /// The checks of services; null if `checks.mode` is `off`.
     pub service_checks: Option<ChecksStatus>,
     /// Whether a new follower on another machine needs an invitation or an admission: `cluster.admission` is not `open`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub closed: bool,
     /// Whether a new follower that connects over loopback needs neither: `cluster.admission` is not `invited`.
     #[serde(default)]
     #[schema(required = true)]
     pub admits_loopback: bool,
     /// The supers of the group that proposed forged requests in the last 7 days, the latest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub forgeries: Vec<ForgeryView>,
     /// The nodes that this super has lately refused, and that have no connection; null if there are none.
     pub refusals: Option<Refusals>,
     /// How far back the history of this super reaches; null until it has joined a group and measured its history.
     pub history: Option<HistoryReach>,
-    /// The last backup of the cluster; null below feature level 8, which records none.
+    /// The last backup of the cluster.
     pub backup: Option<BackupStatus>,
     /// The problems that this super has found itself.
-    #[serde(default)]
-    #[schema(required = true)]
     pub alerts: Vec<Alert>,
     /// The problems that any super has found.
-    // Older releases do not send this field.
-    #[schema(value_type = ClusterAlerts)]
-    pub cluster_alerts: Option<ClusterAlerts>,
+    pub cluster_alerts: ClusterAlerts,
 }
 
 /// The alerts of all supers. Supers that hear each other have the same list.
@@ -289,9 +271,9 @@ pub struct BackupStatus {
 }
 
 impl BackupStatus {
-    /// `None` if the cluster records no backups.
-    pub fn of(state: &State, now_ms: u64) -> Option<Self> {
-        state.has(kernel::Feature::BackupTime).then(|| Self { age_ms: state.backup_age_ms(now_ms) })
+    /// Reads the age from the state. `now_ms` is the cluster's time, ms since 1970.
+    pub fn of(state: &State, now_ms: u64) -> Self {
+        Self { age_ms: state.backup_age_ms(now_ms) }
     }
 }
 
@@ -333,10 +315,8 @@ pub struct RecordsStatus {
     pub records_kept: Option<u64>,
     /// Number of sealed records that this node knows that it lacks, apart from those beyond its limits; null if the
     /// node stores none.
-    #[serde(default)]
     pub records_missing: Option<u64>,
     /// Why this node may not have all sealed records within its limits; null if it has them, or stores none.
-    #[serde(default)]
     pub records_incomplete: Option<String>,
     /// Disk space that the stored records use, bytes.
     pub records_bytes: Option<u64>,
@@ -373,8 +353,6 @@ pub struct ValidatorStatus {
     /// The policy by which it signs records; null if no leader has named one.
     pub signing_policy: Option<SigningPolicyView>,
     /// Why it signs no statements; empty if it does.
-    #[serde(default)]
-    #[schema(required = true)]
     pub alerts: Vec<Alert>,
 }
 
@@ -403,8 +381,6 @@ pub struct OwnStatus {
     #[serde(flatten)]
     pub state: StateView,
     /// Its latest 5 outages, the newest first.
-    #[serde(default)]
-    #[schema(required = true)]
     pub outages: Vec<OutageView>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`.
     pub standing: Option<Cow<'static, str>>,

@@ -19,34 +19,21 @@ pub struct MemberSummary {
     /// whose ban is over counts under `probation`.
     pub standings: BTreeMap<String, u64>,
     /// Like `standings`, but `retired` and `expelled` members count under these two words.
-    #[serde(default)]
-    #[schema(required = true)]
     pub shown_standings: BTreeMap<String, u64>,
     /// Up to 100 members whose suspension or ban waits for an operator.
     pub held: Vec<HeldMember>,
     /// The number of all such members.
-    #[serde(default)]
-    #[schema(required = true)]
     pub held_total: usize,
     /// Number of members by their `state`; each ban in force counts as `banned`. States without a member are left out.
-    #[serde(default)]
-    #[schema(required = true, value_type = BTreeMap<String, u64>)]
+    #[schema(value_type = BTreeMap<String, u64>)]
     pub states: BTreeMap<NodeState, u64>,
     /// The members by the presence that policies get. An excused failure is `unknown` here, so show `states` to people.
-    #[serde(default)]
-    #[schema(required = true)]
     pub counts: MemberCounts,
     /// `states` as one line for people, such as `5 of 12 up, 6 down (4 banned), 1 retired`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub text: String,
     /// The verdict that follows from the members that have served lately, and from the pool.
-    #[serde(default)]
-    #[schema(required = true)]
     pub health: NetworkHealth,
     /// Whether the active reward policy has ever asked for points. Otherwise, promise none.
-    #[serde(default)]
-    #[schema(required = true)]
     pub pays: bool,
 }
 

@@ -27,11 +27,8 @@ pub struct ValidatorsView {
     /// Batches that get no quorum. Only the leader knows them.
     pub stuck: Vec<u64>,
     /// Why batches are not sealed yet. Only the leader knows it.
-    #[serde(default)]
-    #[schema(required = true)]
     pub unsealed: Vec<UnsealedView>,
-    /// The copies that the validators have of the sealed records. Releases before 0.10.0 do not send it.
-    #[serde(default)]
+    /// The copies that the validators have of the sealed records.
     pub copies: Option<CopiesView>,
 }
 
@@ -74,13 +71,10 @@ pub struct ValidatorView {
     /// Whether it is connected to this super.
     pub connected: bool,
     /// Whether it is connected to the leader, which needs it to seal records. Null without fresh word of the leader.
-    #[serde(default)]
     pub connected_to_leader: Option<bool>,
     /// Number of sealed records that it stores, by its last report. Null if it has not connected since this super
-    /// started, or if its release does not report that.
-    #[serde(default)]
+    /// started.
     pub records_stored: Option<u64>,
     /// Number of sealed records that it lacks, apart from those beyond its limits; null as above.
-    #[serde(default)]
     pub records_missing: Option<u64>,
 }

@@ -25,7 +25,7 @@ use utoipa::ToSchema;
 use wire::raft::{ChangeRequest, MembershipChange};
 
 use crate::App;
-use crate::conditions::{ChangeAuthor, Tagged, require_key_support};
+use crate::conditions::{ChangeAuthor, Tagged};
 use crate::operate::unexpected_reply;
 use crate::path::PathParam;
 use crate::response::{ChangeResponse, ReadResponse};
@@ -191,7 +191,6 @@ fn failure_tolerance(members: &[raft::Member]) -> Option<u64> {
 /// 2. Change the group. By the target, the leader recognises a repetition whose first answer was lost.
 /// 3. Store the answer.
 async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRequest) -> Result<u64, Problem> {
-    require_key_support(app).await?;
     let request = Digest::of(describe_change(&change).as_bytes());
     let target_key = Digest::of(&[b"target".as_slice(), &key.0, &request.0].concat());
 

@@ -1,11 +1,11 @@
 //! Reads that return a tag, and changes that depend on one. [`rest::tag`] explains tags.
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use axum::extract::FromRequestParts;
 use axum::http::header;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
-use kernel::{Digest, Feature, LogIndex, NodeId, Operate, Operation};
+use kernel::{Digest, LogIndex, NodeId, Operate, Operation};
 use rest::access::OperatorAuth;
 use rest::idempotency::IdempotencyKey;
 use rest::repeats::RepeatMark;
@@ -137,10 +137,4 @@ impl FromRequestParts<App> for ChangeAuthor {
         let repeat = RepeatMark::of(&parts.extensions);
         Ok(Self { operator: by, if_match, key, request: None, members: Vec::new(), repeat })
     }
-}
-
-/// Checks that all supers support idempotency keys. Otherwise the request is rejected: without its key, a repetition
-/// would have a second effect.
-pub async fn require_key_support(app: &App) -> Result<(), Problem> {
-    if app.has(Feature::IdempotencyKeys).await? { Ok(()) } else { Err(Problem::of(Code::KeysUnsupported)) }
 }

@@ -9,7 +9,7 @@ use kernel::operator::idempotency::request_digest;
 use kernel::{Command, Digest, NodeId, OperateIf, OperateOnce, Operation, Rejection, Reply, RoundId};
 
 use crate::App;
-use crate::conditions::{ChangeAuthor, require_key_support};
+use crate::conditions::ChangeAuthor;
 use crate::nodes::unknown_node;
 use crate::policies::etag;
 use crate::response::{ChangeResponse, Freshness};
@@ -41,7 +41,6 @@ pub async fn propose_operation(
     let mut _key_guard = None;
     let command = match (by.key, tag) {
         (Some(key), tag) => {
-            require_key_support(app).await?;
             _key_guard = Some(app.caches.in_flight.enter(key).await);
 
             let request = by.request.unwrap_or_else(|| request_digest(&operate.operation, &operate.reason));

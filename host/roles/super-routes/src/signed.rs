@@ -39,7 +39,7 @@ pub struct Sequenced {
 impl Sequenced {
     pub async fn read(app: &App, request: Request, kind: PayloadKind) -> Result<Self, Problem> {
         let repeat = RepeatMark::of(request.extensions());
-        let has_idempotency_key = IdempotencyKey::is_distinctive(request.headers())?;
+        let has_idempotency_key = IdempotencyKey::read(request.headers())?.is_some();
         let command = read_command(app, request, kind).await?;
         let (node, sequence) = match &command {
             Command::Claim(claim) => (claim.node, claim.sequence),

@@ -35,7 +35,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
     let refused = part.alerts.refused_members().clone();
     let (health, alerts) = blocking(move || (alert_source.health(), alert_source.firing())).await?;
 
-    let cluster_alerts = Some(part.alerts.of_cluster(&app.context().name, &health.members));
+    let cluster_alerts = part.alerts.of_cluster(&app.context().name, &health.members);
     let (voters, voters_answering) = health.voters();
     let latest_checks = part.checks.latest();
     let own_part = Arc::clone(&app.part);
@@ -72,10 +72,10 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 validators: state.validators.set.len(),
                 quorum: state.quorum(),
                 records: RecordsState::of(state, &health).to_string(),
-                voters: Some(voters),
+                voters,
                 voters_answering,
                 voters_outside_rounds: own_part.seats_outside_rounds(state).len(),
-                validators_connected: Some(health.connected_validators()),
+                validators_connected: health.connected_validators(),
                 service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
                     mode: state.check_mode().name().into(),
                     policy_name: state.active(Slot::Check).map(|(_, row)| row.description.name.clone()),
@@ -87,7 +87,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
                 refusals: refused.view(state),
                 history: health.history.as_ref().map(HistoryReach::from),
-                backup: BackupStatus::of(state, now_ms),
+                backup: Some(BackupStatus::of(state, now_ms)),
                 alerts,
                 cluster_alerts,
             }),
@@ -228,9 +228,7 @@ pub async fn add_series(app: &App, series: &mut Series) -> Result<(), Problem> {
     add_history(series, history_bytes, part.store.history_max_bytes(), health.history.as_ref());
 
     let now_ms = part.group.now_ms();
-    if let Some(backup) = app.peek(move |state| BackupStatus::of(state, now_ms)).await? {
-        add_backup(series, backup);
-    }
+    add_backup(series, app.peek(move |state| BackupStatus::of(state, now_ms)).await?);
 
     let policies = part.policies.clone();
     let read = app.read_limited(Freshness::LOCAL, &app.capacity.counts, move |state| {

@@ -7,7 +7,6 @@
 
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;
-use axum::http::header::{ACCEPT, USER_AGENT};
 use kernel::Digest;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::Type;
@@ -39,17 +38,6 @@ impl IdempotencyKey {
                     .hint("use a new UUID for each change, and the same one only to repeat a request"))
             }
         }
-    }
-
-    /// Whether the key tells a signed request from others with its sequence. Commands up to release 0.11.0 send a random
-    /// one each time, also when their user repeats a request with `--sequence`. That repeat must not become a conflict.
-    pub fn is_distinctive(headers: &HeaderMap) -> Result<bool, Problem> {
-        let has_their_headers =
-            !headers.contains_key(USER_AGENT) && headers.get(ACCEPT).is_some_and(|accept| accept == "application/json");
-        let has_their_form =
-            |key: &Self| key.0.len() == 32 && key.0.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-
-        Ok(Self::read(headers)?.is_some_and(|key| !(has_their_headers && has_their_form(&key))))
     }
 
     /// The digest by which the cluster stores the key.

@@ -183,12 +183,13 @@ async fn of_simultaneous_requests_with_one_sequence_only_one_is_the_first() {
 }
 
 #[tokio::test]
-async fn a_command_of_an_earlier_release_can_repeat_its_sequence() {
+async fn a_key_of_any_form_cannot_take_a_used_sequence() {
     let rig = rig().await;
     let send =
         async |key: &str| rig.ask(claim(&rig, &[("accept", "application/json"), ("idempotency-key", key)])).await;
 
     send(&"a".repeat(32)).await.ok();
-    assert!(is_repeat(&send(&"b".repeat(32)).await));
+    assert!(is_repeat(&send(&"a".repeat(32)).await));
+    assert_eq!(send(&"b".repeat(32)).await.code(), "stale_sequence");
     assert_eq!(send("order-2").await.code(), "stale_sequence");
 }

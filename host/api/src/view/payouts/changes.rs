@@ -97,29 +97,18 @@ pub struct PayoutPreview {
     /// The members that keep their points because their keys are expelled.
     pub withheld: MembersAndPoints,
     /// The points that members keep because they earned them after the cut-off.
-    #[serde(default)]
-    #[schema(required = true)]
     pub later: MembersAndPoints,
     /// The 20 rows with the most points, the largest first.
     pub largest_rows: Vec<PayoutRowView>,
     /// The rows of a request for approvals that have changed since, and are therefore not paid. They are not in `paid`.
-    #[serde(default)]
-    #[schema(required = true)]
     pub waiting_rows: Vec<PayoutRowView>,
     /// Number of rows with an `address_change`; 0 for the first payout.
-    #[serde(default)]
-    #[schema(required = true)]
     pub changed_addresses: u64,
     /// 20 of those rows: first those with a previous address, and then by their points.
-    #[serde(default)]
-    #[schema(required = true)]
     pub changed_rows: Vec<PayoutRowView>,
     /// What may be a mistake.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<PayoutWarning>,
-    /// Send this with the close, so that it pays these rows; without a cut-off, also the points of the rounds in between. Null while a super
-    /// runs an older release.
+    /// Send this with the close, so that it pays these rows; without a cut-off, also the points of the rounds in between.
     pub preview_digest: Option<String>,
 }
 
@@ -203,8 +192,6 @@ pub struct ReturnAnswer {
     /// request has returned some of the rows at the same time.
     pub largest_rows: Vec<PayoutRowView>,
     /// What the next payout would do with these points.
-    #[serde(default)]
-    #[schema(required = true)]
     pub warnings: Vec<PayoutWarning>,
     /// The payout after this request.
     pub payout: PayoutView,

@@ -92,7 +92,7 @@ pub async fn set(
     let now_ms = app.part.group.now_ms();
     let freshness = app.await_linearizable().await.unwrap_or(Freshness::LOCAL);
     let applies_in_ms = app.read(freshness, move |state| state.applies_in_ms(RoundId(round), now_ms)).await?.body;
-    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms: Some(applies_in_ms), warnings }))
+    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms, warnings }))
 }
 
 /// Returns the old and new values of a change of settings, and its effects on members, without changing anything.

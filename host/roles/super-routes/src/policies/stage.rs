@@ -40,7 +40,7 @@ use supernode::shadow;
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
-use crate::conditions::{ChangeAuthor, require_key_support};
+use crate::conditions::ChangeAuthor;
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{ChangeResponse, Freshness};
 use crate::short_ids::{Origin, find_node};
@@ -205,7 +205,6 @@ async fn stage_once(
     declare_public: bool,
     by: &ChangeAuthor,
 ) -> Result<Staged, Problem> {
-    require_key_support(app).await?;
     let _exclusive = app.caches.in_flight.enter(key).await;
 
     let bytes = Arc::clone(&component);

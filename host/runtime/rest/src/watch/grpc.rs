@@ -69,7 +69,7 @@ impl StreamItem for WatchItem {
         Ok(pb::WatchedRecord { id: position.to_string(), record: api::view::to_json(record).to_string() })
     }
 
-    /// Older clients would not understand a message without a record.
+    /// Clients expect a record in each message.
     fn position(_position: RecordPosition) -> Option<Self> {
         None
     }
