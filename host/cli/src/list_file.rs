@@ -20,8 +20,8 @@ use commands::failure::Failure;
 use commands::files::{read_text, unify_line_ends};
 pub use commands::skipped_lines::SkippedLines;
 use kernel::base::text::trim_copied;
-use kernel::checks::service::{Endpoint, ServiceError};
-use kernel::members::list::rows::{InputRow, ListRow, Skip, has_unchecked_scheme, intended_place, prepare};
+use kernel::checks::service::Endpoint;
+use kernel::members::list::rows::{InputRow, ListRow, has_unchecked_scheme, intended_place, prepare};
 
 pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
@@ -135,15 +135,8 @@ impl ListFile {
                 }
             };
 
-            let url_error = Endpoint::parse_url(url, "").err().filter(|_| !has_unchecked_scheme(url));
-            if url_error.is_some() {
+            if Endpoint::parse_url(url, "").is_err() && !has_unchecked_scheme(url) {
                 list.keep_members(&layout, &record);
-            }
-            // Supers of earlier releases take any unknown scheme for one that is left out on purpose.
-            if url_error == Some(ServiceError::Scheme) {
-                let typo = Skip::Url(ServiceError::Scheme);
-                list.skipped.add(typo.code(), &typo.to_string(), record.line);
-                continue;
             }
 
             if record.url.as_deref() != Ok(url) {

@@ -226,7 +226,7 @@ impl ApiClient {
         decode(&self.get(route).await?).map_err(|failure| failure.at(self.location(&Method::GET, route)))
     }
 
-    /// Like [`Self::read`]; `None` if the node is too old for the route, or does not show it to this client.
+    /// Like [`Self::read`]; `None` if the node refuses the read, for example because it hides it from this client.
     pub async fn read_if_offered<T: DeserializeOwned>(&self, route: &str) -> Result<Option<T>, Failure> {
         match self.read(route).await {
             Err(failure) if failure.is_refusal() => Ok(None),

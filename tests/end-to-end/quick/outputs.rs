@@ -1,5 +1,6 @@
 //! The main outputs of the command line, for a pipe and for a terminal of 80 columns. A small server gives the fixed
-//! answers in `snapshots/answers.json`, so that keys and times are always the same.
+//! answers in `snapshots/answers.json`, so that keys and times are always the same. They have only the fields
+//! that the previous release sends too.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -45,8 +46,8 @@ fn serve() -> String {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let mut keys = query.split('&').map(|parameter| format!("{path}?{parameter}")).chain([path.into()]);
             let answer = keys.find_map(|key| answers.get(&key)).unwrap_or_else(|| panic!("no answer for {target}"));
-            // A stream of events is stored as a text.
-            let body = answer.as_str().map_or_else(|| answer.to_string(), Into::into);
+            // A stream of events is stored as a text, without its end mark.
+            let body = answer.as_str().map_or_else(|| answer.to_string(), |events| format!("{events}\0pingward-end\n"));
             write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
         }
     });

@@ -17,7 +17,7 @@ use clap::{Args, Subcommand};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, pluralize, short, time};
-use selection::{Selection, with_upgrade_hint};
+use selection::Selection;
 
 /// Number of nodes that a terminal shows, as in `pingward nodes`.
 const TERMINAL_ROWS: usize = 100;
@@ -59,7 +59,7 @@ impl Pool {
         if let Some(Command::Watch(watch)) = self.command {
             return watch.run().await;
         }
-        let answer = self.source.api()?.get(&self.selection.route()).await.map_err(with_upgrade_hint)?;
+        let answer = self.source.api()?.get(&self.selection.route()).await?;
         let output = self.source.output();
         output.show(&answer, |pool| pool_text(pool, &self.selection, output.limit(None, TERMINAL_ROWS)))
     }

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use kernel::members::list::rows::Skip;
+
 use super::*;
 
 const DEBIAN: &str = "Site: origin.example\nCountry: SE Sweden\nSponsor: One https://sponsor.example/\n\n\
@@ -195,11 +197,13 @@ fn only_mistakes_count_as_unreadable() {
 }
 
 #[test]
-fn a_mistyped_scheme_keeps_its_member_whatever_the_super_says_of_it() {
+fn a_mistyped_scheme_keeps_its_member() {
     let text = "id,url\na,htps://a.example\n,htps://b.example/x/\nc,rsync://c.example\n";
-    assert_eq!(read(text), ["4 rsync://c.example c", "2 bad_url", "3 bad_url"]);
     let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
     assert_eq!(list.unreadable_ids, ["a", "a.example", "b.example/x"]);
+
+    let (members, skipped) = list.into_members();
+    assert!(members.is_empty() && skipped.has("bad_url"), "{skipped:?}");
 }
 
 #[test]

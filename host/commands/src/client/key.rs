@@ -30,7 +30,7 @@ pub(super) struct ReaderKey {
     latest: Arc<Mutex<Latest>>,
 }
 
-/// The part of `/v1/whoami` that a token needs. Older supers want no key.
+/// The part of `/v1/whoami` that a token needs.
 #[derive(Deserialize)]
 struct Wanted {
     wants_key: bool,
@@ -66,7 +66,7 @@ impl ApiClient {
         let response = self.send_once(Method::GET, "/v1/whoami", None, &[], None).await?;
         let answer = parse_response(response.status().as_u16(), &collect(response).await?);
         let wanted = match answer {
-            // The answers of earlier releases lack these fields.
+            // A node that does not know its cluster or the time sends null, and can check no token.
             Ok(answer) => decode::<Wanted>(&answer).ok().filter(|wanted| wanted.wants_key),
             // The read may work without a token. The next one asks again, because the failure may not last.
             Err(failure) => {

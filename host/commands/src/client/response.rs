@@ -20,7 +20,7 @@ pub fn decode<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
     T::deserialize(answer).map_err(|error| unreadable(&error))
 }
 
-/// Whether the node has refused the request as malformed, as older releases do if they do not know a parameter.
+/// Whether the node has refused the request as malformed.
 pub fn is_bad_request(failure: &Failure) -> bool {
     failure.fact("status").and_then(Value::as_u64) == Some(400)
 }

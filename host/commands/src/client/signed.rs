@@ -54,7 +54,7 @@ impl SigningContext {
     }
 
     /// Reads the id and the time from a node's status. `machine_ms` is this machine's time. It is used only if the
-    /// status contains neither the cluster's time nor the time of the last settlement.
+    /// node does not know the cluster's time.
     pub(crate) fn of(status: &Status, machine_ms: u64) -> Result<Self, Failure> {
         let cluster = status.cluster.as_ref().and_then(|cluster| cluster.parse().ok());
         let cluster = cluster.ok_or_else(|| {
@@ -64,8 +64,7 @@ impl SigningContext {
             )
         })?;
 
-        let settled_ms = status.group.as_ref().and_then(|group| group.settled_ms);
-        Ok(Self { cluster, now_ms: status.time_ms.or(settled_ms).unwrap_or(machine_ms), may_repeat: false })
+        Ok(Self { cluster, now_ms: status.time_ms.unwrap_or(machine_ms), may_repeat: false })
     }
 
     /// Notes the sequence that the user has chosen, if any.

@@ -71,10 +71,9 @@ fn a_claim_payload_has_exactly_the_fields_of_the_protocol() {
     );
 }
 
-fn super_status(time_ms: Option<u64>, settled_ms: Option<u64>) -> Status {
+fn super_status(time_ms: Option<u64>) -> Status {
     let cluster = format!("lab#{}", "05".repeat(16));
-    let group = GroupStatus { settled_ms, ..GroupStatus::default() };
-    Status { cluster: Some(cluster), time_ms, group: Some(group), ..Status::default() }
+    Status { cluster: Some(cluster), time_ms, group: Some(GroupStatus::default()), ..Status::default() }
 }
 
 /// A payload is valid for ten minutes, whatever this machine's clock shows.
@@ -82,7 +81,7 @@ fn super_status(time_ms: Option<u64>, settled_ms: Option<u64>) -> Status {
 fn signed_payloads_use_the_clusters_clock() {
     const HOUR_MS: u64 = 3_600_000;
     let now_ms = 1_797_559_054_205;
-    let status = super_status(Some(now_ms), Some(now_ms - 9_000));
+    let status = super_status(Some(now_ms));
 
     for machine_ms in [0, now_ms - 3 * HOUR_MS, now_ms, now_ms + 20 * HOUR_MS] {
         let signing = SigningContext::of(&status, machine_ms).unwrap();
@@ -94,9 +93,7 @@ fn signed_payloads_use_the_clusters_clock() {
         assert_eq!(signing.sequence(Some(ahead)), ahead);
     }
 
-    let older = super_status(None, Some(7));
-    assert_eq!(SigningContext::of(&older, now_ms).unwrap().now_ms, 7, "a super of the first release");
-    assert_eq!(SigningContext::of(&super_status(None, None), now_ms).unwrap().now_ms, now_ms);
+    assert_eq!(SigningContext::of(&super_status(None), now_ms).unwrap().now_ms, now_ms);
     assert!(SigningContext::of(&Status::default(), now_ms).unwrap_err().hint.unwrap().contains("--api"));
 }
 
@@ -216,15 +213,13 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
     for lost in ["", page_of_proxy, stopping.as_str()] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
-        let known = r#"{"problems":[{"code":"keys_unsupported"}]}"#;
         let body = json!({ "reason": "gone" });
         let send = api.send(Method::POST, "/v1/rounds/accept", &body);
-        let answers = [lost, known, r#"{"round":7}"#];
+        let answers = [lost, r#"{"round":7}"#];
         let (requests, answer) = tokio::join!(serve(listener, &answers), send);
 
         assert_eq!(answer.unwrap(), json!({ "round": 7 }));
-        assert!(requests[1].starts_with("GET /v1/problems "), "{}", requests[1]);
-        assert_eq!(idempotency_key(&requests[0]), idempotency_key(&requests[2]));
+        assert_eq!(idempotency_key(&requests[0]), idempotency_key(&requests[1]));
         assert_eq!(idempotency_key(&requests[0]).len(), 36);
     }
 }
@@ -254,11 +249,10 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
     let file = folder.path().join("wallet.key");
     key.save(&file).unwrap();
 
-    let status = to_json(&super_status(Some(5), None)).to_string();
+    let status = to_json(&super_status(Some(5))).to_string();
     let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
-    let old = r#"{"problems":[]}"#;
     // The command first asks whether its key should sign the reads.
-    let answers = ["{}", status.as_str(), account, "", old, old, old];
+    let answers = ["{}", status.as_str(), account, "", "", "", ""];
 
     for (is_claim, answers, sequence) in [(true, &answers[1..], 8), (false, &answers[..], 9)] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -288,7 +282,7 @@ async fn serve_privately(listener: TcpListener, requests: &mut Vec<String>) {
         let request = String::from_utf8_lossy(&request[..length]).into_owned();
 
         let (status, body) = if request.contains("/v1/whoami") || request.contains("Bearer secret") {
-            (200, to_json(&super_status(Some(5), None)).to_string())
+            (200, to_json(&super_status(Some(5))).to_string())
         } else {
             (401, r#"{"code":"no_token"}"#.into())
         };
@@ -390,16 +384,31 @@ async fn an_answer_of_another_form_names_the_problem_and_the_route() {
 }
 
 #[tokio::test]
-async fn a_node_that_ignores_keys_gets_no_repetition() {
+async fn a_change_is_repeated_three_times_before_its_outcome_is_unknown() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
     let body = json!({});
     let send = api.send(Method::POST, "/v1/rounds/accept", &body);
-    let old = r#"{"problems":[]}"#;
-    let answers = ["", old, old, old];
+    let answers = [""; 4];
     let (requests, answer) = tokio::join!(serve(listener, &answers), send);
 
     let failure = answer.unwrap_err();
     assert!(failure.hint.as_ref().unwrap().contains("pingward events --kinds change"), "{failure}");
-    assert_eq!(requests.iter().filter(|request| request.starts_with("POST")).count(), 1);
+    assert_eq!(requests.iter().filter(|request| request.starts_with("POST")).count(), 4);
+}
+
+#[tokio::test]
+async fn a_download_without_the_end_mark_is_incomplete() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+    let download_twice = async {
+        let whole = api.download("/v1/cluster/backup", &mut |_| Ok(())).await;
+        let unmarked = api.download("/v1/cluster/backup", &mut |_| Ok(())).await;
+        (whole, unmarked)
+    };
+    let answers = ["abc\0pingward-end\n", "abc"];
+    let (_, (whole, unmarked)) = tokio::join!(serve(listener, &answers), download_twice);
+
+    assert_eq!(whole.unwrap(), 3);
+    assert!(unmarked.unwrap_err().message.starts_with("the answer is incomplete"));
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use api::problem::Code;
 use config::{Config, NotifyConfig};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -65,13 +64,14 @@ async fn send_unless_edited(running: Arc<Config>, sink: Option<Sink>) -> HookRep
 /// Lets the running node of a config send the test. If there is none to ask, prints a note and returns `None`.
 pub(crate) async fn ask_node(config: &Config) -> Result<Option<HookReport>, Failure> {
     let node = ApiClient::socket(&config.data_dir.join(SOCKET_FILE));
-    let cause = match node.post_once(ROUTE, ATTEMPT_TIMEOUT * 2).await {
-        Ok(answer) => return decode(&answer).map(Some),
-        Err(failure) if failure.has_code(Code::UnknownRoute) => "the node runs an older release",
-        Err(failure) if failure.is_unreachable() => "the node is not running, or you may not use its admin socket",
-        Err(failure) => return Err(failure),
-    };
-
-    note(&format!("note: {cause}; this test runs without the node's user, variables and sandbox"));
-    Ok(None)
+    match node.post_once(ROUTE, ATTEMPT_TIMEOUT * 2).await {
+        Err(failure) if failure.is_unreachable() => {
+            note(
+                "note: the node is not running, or you may not use its admin socket; this test runs without the node's \
+                 user, variables and sandbox",
+            );
+            Ok(None)
+        }
+        answer => decode(&answer?).map(Some),
+    }
 }

@@ -3,7 +3,6 @@
 use std::io::{IsTerminal as _, stdin};
 use std::sync::OnceLock;
 
-use api::problem::Code;
 use clap::Args;
 
 use super::output::OutputOptions;
@@ -43,8 +42,6 @@ impl ConfirmOptions {
     pub fn accept_preview<T: Default>(self, preview: Result<T, Failure>) -> Result<T, Failure> {
         let failure = match preview {
             Ok(preview) => return Ok(preview),
-            // A super of an earlier release has no previews.
-            Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(T::default()),
             // A question could not help, because the change needs the same connection.
             Err(failure) if failure.is_unreachable() || failure.needs_encryption() => return Err(failure),
             Err(failure) => failure,

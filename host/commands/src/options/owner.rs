@@ -69,7 +69,7 @@ pub(crate) struct Validity {
     pub cluster: String,
     pub sequence: u64,
     pub expires_ms: u64,
-    /// `None` if the node's own key signs, because older supers do not know this field.
+    /// `None` if the node's own key signs.
     pub node: Option<String>,
 }
 

@@ -11,7 +11,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::output::{Format, OutputOptions};
-use crate::client::is_bad_request;
 use crate::client::pages::{List, Page, Position};
 use crate::failure::Failure;
 use crate::text::note;
@@ -45,15 +44,15 @@ pub struct Listing<'a> {
     list: List<'a>,
     output: OutputOptions,
     terminal_rows: usize,
-    /// The orders for a table without a position. An older super may know only a later one, or none.
-    table_orders: &'static [&'static str],
+    /// The order of a table without a position.
+    table_order: Option<&'static str>,
     /// Fields of the JSON besides those of the pages.
     more_fields: Map<String, Value>,
 }
 
 impl<'a> Listing<'a> {
     pub fn new(list: List<'a>, output: OutputOptions) -> Self {
-        Self { list, output, terminal_rows: 100, table_orders: &[], more_fields: Map::new() }
+        Self { list, output, terminal_rows: 100, table_order: None, more_fields: Map::new() }
     }
 
     #[must_use]
@@ -61,12 +60,12 @@ impl<'a> Listing<'a> {
         Self { terminal_rows, ..self }
     }
 
-    /// Sorts by the option `--sort`. Without it, a table has the first of `table_orders` that the super knows.
+    /// Sorts by the option `--sort`. Without it, a table has `table_order`.
     #[must_use]
-    pub fn sorted(self, sort: Option<&str>, table_orders: &'static [&'static str]) -> Self {
+    pub fn sorted(self, sort: Option<&str>, table_order: &'static str) -> Self {
         match sort {
             Some(sort) => Self { list: self.list.sorted(Some(sort)), ..self },
-            None => Self { table_orders, ..self },
+            None => Self { table_order: Some(table_order), ..self },
         }
     }
 
@@ -113,22 +112,16 @@ impl PageOptions {
     }
 
     async fn show_with(&self, listing: Listing<'_>, table: &mut printer::Table<'_>) -> Result<Shown, Failure> {
-        let Listing { list, output, terminal_rows, table_orders, more_fields } = listing;
+        let Listing { list, output, terminal_rows, table_order, more_fields } = listing;
         let position = self.position();
         let limit = output.limit(self.limit, terminal_rows);
         let is_table = output.output == Format::Table;
 
+        let order = table_order.filter(|_| is_table && position == Position::Default);
+        let list = if order.is_some() { list.sorted(order) } else { list };
+
         let mut printer = Printer::new(list.field, is_table.then_some(table));
-        let mut orders = table_orders.iter().copied().filter(|_| is_table && position == Position::Default);
-        let (list, order) = loop {
-            let order = orders.next();
-            let list = if order.is_some() { list.clone().sorted(order) } else { list.clone() };
-            let read = list.read(&position, limit, &mut |page| printer.add(page)).await;
-            match read {
-                Err(failure) if order.is_some() && printer.is_unused() && is_bad_request(&failure) => {}
-                read => break read.map(|()| (list, order))?,
-            }
-        };
+        list.read(&position, limit, &mut |page| printer.add(page)).await?;
 
         let shown = printer.finish(more_fields)?;
         if is_table {

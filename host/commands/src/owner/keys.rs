@@ -314,7 +314,7 @@ impl OwnedNodes {
         let api = self.source.api()?.reading_as(&owner);
         let list = List::new(&api, "/v1/nodes", "nodes").with(&format!("&owner={}", owner.id()));
 
-        let listing = Listing::new(list, self.source.output()).sorted(self.sort.as_deref(), &["name"]);
+        let listing = Listing::new(list, self.source.output()).sorted(self.sort.as_deref(), "name");
         self.page.show(listing, |page: &api::view::Nodes| nodes_text(&page.nodes)).await.map(drop)
     }
 }

@@ -6,8 +6,8 @@ use api::events::EventKind;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use rest::bus::STORED_EVENTS;
+pub use sentences::change_text;
 use sentences::line;
-pub use sentences::{author, change_text};
 use serde_json::json;
 
 use crate::block_on;

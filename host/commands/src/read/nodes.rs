@@ -125,7 +125,7 @@ impl Nodes {
                 let days = api.read::<Days>(&format!("/v1/nodes/{node}/days")).await;
                 let (uptime, failure) = match days {
                     Ok(days) => (days.total, None),
-                    // Only members have days, and only at a super of this release.
+                    // Only members have days.
                     Err(failure) if failure.is_refusal() => (None, None),
                     Err(failure) => (None, Some(failure)),
                 };
@@ -149,10 +149,10 @@ impl Nodes {
         let uptimes = answer.as_ref().ok().and_then(Option::as_ref);
 
         // Nodes that left long ago must not hide the connected ones.
-        let orders: &[&str] = if self.open.is_some() { &["name"] } else { &["connected_first", "name"] };
+        let order = if self.open.is_some() { "name" } else { "connected_first" };
         let sort = self.sort.as_deref();
         let listing =
-            Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, orders);
+            Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, order);
         let shown = self.page.show(listing, |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort)).await?;
 
         if is_table && shown.is_whole() && shown.count > COUNTABLE_NODES {

@@ -4,7 +4,7 @@ use api::view::StateView;
 
 use crate::text::{field, time};
 
-/// No rows if a super of an earlier release has sent no state.
+/// No rows for a node without a state, such as a super.
 pub(super) fn rows(view: &StateView) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(view.state.map(|state| ("state", state.to_string())));

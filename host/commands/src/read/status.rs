@@ -161,8 +161,10 @@ fn leader_text(status: &view::Status) -> String {
     }
 
     // Raft lets a leader keep its role until it learns of another one.
-    match status.group.as_ref().and_then(|group| group.voters_answering.zip(group.voters)) {
-        Some((answering, voters)) if answering <= voters / 2 => "none: this super has lost its majority".into(),
+    match &status.group {
+        Some(GroupStatus { voters, voters_answering: Some(answering), .. }) if *answering <= *voters / 2 => {
+            "none: this super has lost its majority".into()
+        }
         _ => "this super".into(),
     }
 }
@@ -208,15 +210,14 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
 }
 
 fn super_rows(group: &GroupStatus) -> Rows {
-    let voters = field(&group.voters);
-    let mut supers = group.voters_answering.map(|count| format!("{count} of {voters} answer")).unwrap_or(voters);
-    if group.voters.zip(group.voters_answering).is_some_and(|(voters, answering)| voters > 0 && answering <= voters / 2)
-    {
+    let voters = group.voters;
+    let mut supers = match group.voters_answering {
+        Some(count) => format!("{count} of {voters} answer"),
+        None => voters.to_string(),
+    };
+    if voters > 0 && group.voters_answering.is_some_and(|answering| answering <= voters / 2) {
         supers += "; that is no majority";
-    } else if group
-        .voters
-        .is_some_and(|voters| voters > 0 && view::tolerated_failures(voters, group.voters_answering) == 0)
-    {
+    } else if voters > 0 && view::tolerated_failures(voters, group.voters_answering) == 0 {
         supers += "; tolerates no failure";
     }
     if group.voters_outside_rounds > 0 {
@@ -238,7 +239,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
     if group.validators > 0 {
         rows.push((
             "validators",
-            format!("{}, {} connected to this super", group.validators, field(&group.validators_connected)),
+            format!("{}, {} connected to this super", group.validators, group.validators_connected),
         ));
     }
     rows.push(("records", field(&group.records)));
@@ -282,10 +283,7 @@ fn super_rows(group: &GroupStatus) -> Rows {
     if !group.refused_by.is_empty() {
         rows.push(("limited", format!("{}: too low, so a policy's decisions are rejected", field(&group.refused_by))));
     }
-    match &group.cluster_alerts {
-        Some(all) => rows.extend(cluster_alert_rows(all, group.voters > Some(1))),
-        None => rows.extend(alert_rows(&group.alerts)),
-    }
+    rows.extend(cluster_alert_rows(&group.cluster_alerts, voters > 1));
     rows
 }
 
@@ -465,7 +463,7 @@ signing policy  -",
     #[test]
     fn a_super_without_a_majority_is_not_called_the_leader() {
         let text = |answering: usize| {
-            let group = GroupStatus { voters: Some(3), voters_answering: Some(answering), ..GroupStatus::default() };
+            let group = GroupStatus { voters: 3, voters_answering: Some(answering), ..GroupStatus::default() };
             let mut status = view::Status { group: Some(group), ..view::Status::default() };
             status.leader = Some(status.node.clone());
             leader_text(&status)
@@ -473,16 +471,6 @@ signing policy  -",
 
         assert_eq!(text(2), "this super");
         assert_eq!(text(1), "none: this super has lost its majority");
-    }
-
-    #[test]
-    fn a_super_of_an_earlier_release_has_no_row_for_history() {
-        let mut status = json!(view::Status { group: Some(GroupStatus::default()), ..view::Status::default() });
-        status["role"] = json!("super");
-        status["cluster"] = json!("ab".repeat(16));
-        assert!(status.as_object_mut().unwrap().remove("history").is_some());
-        let text = super::status_text(&decode(&status).unwrap());
-        assert!(text.contains("followers") && !text.contains("history"), "{text}");
     }
 
     #[test]

@@ -66,9 +66,9 @@ impl Import {
         let envelope = read_signed_keys(keys)?;
         let answer =
             match self.connection.operator_api()?.send(Method::POST, "/v1/records/earlier-sets", &envelope).await {
-                // A node without this route takes its name for a digest.
+                // Only supers have this route. Other nodes take its name for a digest.
                 Err(failure) if failure.has_code(Code::WrongMethod) => {
-                    let hint = "name the export as FILE, or select a super of this release";
+                    let hint = "name the export as FILE, or select a super";
                     return Err(Failure::new("this node accepts no keys without an export", hint));
                 }
                 answer => answer?,
@@ -115,9 +115,7 @@ async fn send_keys(api: &ApiClient, keys: &Path) -> Result<Option<Failure>, Fail
     let envelope = read_signed_keys(keys)?;
     match api.send(Method::POST, "/v1/records/import/keys", &envelope).await {
         Ok(_) => Ok(None),
-        Err(failure) if failure.has_code(Code::NotImported) || failure.has_code(Code::UnknownRoute) => {
-            Ok(Some(failure))
-        }
+        Err(failure) if failure.has_code(Code::NotImported) => Ok(Some(failure)),
         Err(failure) => Err(failure),
     }
 }
@@ -176,9 +174,6 @@ impl Outcome {
             lines.push(format!("sequences {}: {why}", sequences_text(records, &self.read)));
         }
 
-        if let Some(failure) = &self.tally.request_failure {
-            lines.push(format!("the first refused request: {}", failure.message));
-        }
         if let Some(failure) = &self.keys_failure {
             lines.push(format!("--keys: {}", failure.message));
         }

@@ -35,9 +35,7 @@ impl ReaderOptions {
     /// Says who may read, if a read was refused.
     pub(super) fn explain(&self, failure: Failure) -> Failure {
         let hint = match self.key {
-            Some(_) => {
-                "use the author's key, and ask a node of release 0.11.0 or later that is connected to its cluster"
-            }
+            Some(_) => "use the author's key, and ask a node that is connected to its cluster",
             None => "authors and owners add --key FILE; the node's operator adds --config FILE or --token-file FILE",
         };
         if failure.has_code(Code::NoToken) { Failure { hint: Some(hint.into()), ..failure } } else { failure }

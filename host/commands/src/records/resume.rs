@@ -33,10 +33,6 @@ impl ResumeId {
         self.record.as_ref().map(|(expires_ms, _)| *expires_ms)
     }
 
-    pub fn without_expiry(self) -> Self {
-        Self { record: None, ..self }
-    }
-
     /// Ties the ID to a record. Fails if it already names another one, which could be a duplicate.
     pub fn bind(&mut self, expires_ms: u64, digest: Digest) -> Result<(), Failure> {
         let digits = digest.to_string().trim_start_matches("sha256:").chars().take(IdPrefix::MIN_DIGITS).collect();

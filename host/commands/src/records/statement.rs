@@ -107,7 +107,7 @@ fn status_text(status: &StatementsView) -> String {
     let mut columns = Columns::new(&["name", "key", "checked round", "problem"]);
     for validator in status.validators.iter().flatten() {
         let problem = match (&validator.problem, validator.checked_round) {
-            (None, None) => "no result yet: it is starting, offline, or older than release 0.4.0".into(),
+            (None, None) => "no result yet: it is starting or offline".into(),
             (problem, _) => printable(&field(problem)),
         };
         columns.row([field(&validator.name), short(&validator.node), field(&validator.checked_round), problem]);

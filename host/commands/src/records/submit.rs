@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use api::header::Header;
 use api::payload::PayloadKind;
-use api::problem::Code;
 use api::text::shell_word;
 use api::view::Status;
 use clap::Args;
@@ -109,27 +108,10 @@ impl Submit {
             digest = Some(self.build_record(&mut id, node, &signing, &body)?.digest());
         }
 
-        let mut answer = self.send_raw(&api, digest, &id, body.clone()).await;
-        // Nodes before 0.10.0 refuse the parameter, and choose the expiry themselves.
-        if id.is_exact() && answer.as_ref().is_err_and(|failure| failure.has_code(Code::BadQuery)) {
-            digest = None;
-            id = id.without_expiry();
-            answer = self.send_raw(&api, digest, &id, body).await;
-        }
-
-        self.finish(&self.submission(digest, Some(&id)), answer)
-    }
-
-    async fn send_raw(
-        &self,
-        api: &ApiClient,
-        digest: Option<Digest>,
-        id: &ResumeId,
-        body: Vec<u8>,
-    ) -> Result<Value, Failure> {
+        let submission = self.submission(digest, Some(&id));
         let route = self.wait.route(id.expires_ms());
-        let answer = Box::pin(api.send_bytes(&route, body, &id.nonce));
-        self.submission(digest, Some(id)).wait_for(answer, note_in_terminal).await
+        let answer = submission.wait_for(Box::pin(api.send_bytes(&route, body, &id.nonce)), note_in_terminal).await;
+        self.finish(&submission, answer)
     }
 
     /// Builds the record of `id`, and binds a new `id` to it.

@@ -1,7 +1,5 @@
 //! `record watch`: prints records as they are sealed, or exports the existing ones.
 
-mod older_node;
-
 use api::events::RecordsLaggedEvent;
 use api::kinds::LAGGED;
 use api::view::RecordView;
@@ -61,7 +59,6 @@ impl Watch {
             place: self.after.clone().or_else(|| self.once.then(|| START.into())),
             printed: 0,
             lacks_bodies: false,
-            has_end_mark: None,
             faults: Vec::new(),
         };
         if self.once {
@@ -80,19 +77,14 @@ struct Printer<'a> {
     place: Option<String>,
     printed: u64,
     lacks_bodies: bool,
-    /// `None` until a stream has begun.
-    has_end_mark: Option<bool>,
     /// Why the output is not known to be whole.
     faults: Vec<String>,
 }
 
 impl Printer<'_> {
     async fn export(mut self, api: &ApiClient) -> Result<(), Failure> {
-        let mut result = self.print_existing(api).await;
-        let Some(has_end_mark) = self.has_end_mark else { return result };
-        if result.is_ok() && !has_end_mark && self.place.is_some() && self.faults.is_empty() {
-            result = self.confirm_end(api).await;
-        }
+        let body = api.stored_events(&self.route(), None).await?;
+        let result = self.print_all(EventReader::new(body)).await;
 
         if self.lacks_bodies {
             self.faults.push("this node is a super, which lacks the bodies of sealed records".into());
@@ -123,11 +115,7 @@ impl Printer<'_> {
         format!("/v1/records/watch{}", query.replacen('&', "?", 1))
     }
 
-    async fn print_existing(&mut self, api: &ApiClient) -> Result<(), Failure> {
-        let body = api.stored_events(&self.route(), None).await?;
-        self.has_end_mark = Some(body.has_end_mark());
-
-        let mut events = EventReader::new(body);
+    async fn print_all(&mut self, mut events: EventReader) -> Result<(), Failure> {
         while let Some(event) = events.next_event().await? {
             self.print_event(event)?;
         }

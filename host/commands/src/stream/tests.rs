@@ -25,7 +25,8 @@ async fn node(answers: &[(u16, &'static str)]) -> (ApiClient, JoinHandle<Vec<Str
             }
             requests.push(request);
             let answer = format!("HTTP/1.1 {status} -\r\nconnection: close\r\n\r\n{body}");
-            lines.into_inner().write_all(answer.as_bytes()).await.unwrap();
+            let mark: &[u8] = if status == 200 { rest::end_mark::MARK } else { b"" };
+            lines.into_inner().write_all(&[answer.as_bytes(), mark].concat()).await.unwrap();
         }
         requests
     });
@@ -55,7 +56,7 @@ async fn a_stream_continues_after_its_last_complete_event_or_position() {
 
 #[tokio::test]
 async fn without_a_free_stream_the_stored_events_are_read_until_one_is_free() {
-    // An older node counts a read of the stored events as a stream too.
+    // A read of the stored events can be refused too.
     let answers = [FULL, FULL, FULL, (200, "id: 7-1\nevent: a\n\n"), (200, "id: 7-2\nevent: b\n\n"), REFUSED];
     let (api, requests) = node(&answers).await;
 

@@ -19,7 +19,8 @@ fn page(name: &str) -> String {
 fn serve_large_pool() -> WebServer {
     let entry = |n: u32| {
         let (node, host) = (key_of("large", &n.to_string()).to_string(), Ipv4Addr::from(0x7f01_0000 + n).to_string());
-        json!({ "node": node, "class": 0, "address": format!("{host}:80"), "host": host, "port": 80 })
+        json!({ "node": node, "class": 0, "address": format!("{host}:80"), "host": host, "port": 80,
+            "old": false, "labels": {}, "origin": { "approved": false, "round": 0 } })
     };
     let entries: Vec<_> = (0..SERVERS).map(entry).collect();
     let pool = json!({ "state": "current", "round": 1, "transport": "http", "entries": entries });

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use api::payload::ChangeApprovalPayload;
 use api::problem::Code;
-use api::view::{ApproversView, ChangeRequestDetail, to_json};
+use api::view::{ChangeRequestDetail, to_json};
 use clap::Args;
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -15,7 +15,6 @@ use commands::text::field;
 use kernel::policies::approval::rows_line;
 
 use super::payout::{preview_digest, preview_text};
-use super::policy::approvers::ROUTE;
 
 /// Approve a compensation, a payout or a setting with an approver's key
 ///
@@ -97,18 +96,11 @@ impl ApproveChange {
 }
 
 async fn read_request(api: &ApiClient, number: u64) -> Result<ChangeRequestDetail, Failure> {
-    let unknown = || {
-        let message = format!("there is no request {number}: its change was made, or it has ended");
-        Failure::new(message, "`pingward policy approvers` lists the open ones").with_code(Code::UnknownRequest)
-    };
-
     match api.read(&format!("/v1/change-requests/{number}")).await {
-        Err(failure) if failure.has_code(Code::UnknownRequest) => Err(unknown()),
-        // An earlier release has only the list.
-        Err(failure) if failure.has_code(Code::UnknownRoute) => {
-            let ApproversView { requests, .. } = api.read(ROUTE).await?;
-            let request = requests.into_iter().find(|open| open.number == number).ok_or_else(unknown)?;
-            Ok(ChangeRequestDetail { request, payout: None })
+        Err(failure) if failure.has_code(Code::UnknownRequest) => {
+            let message = format!("there is no request {number}: its change was made, or it has ended");
+            Err(Failure::new(message, "`pingward policy approvers` lists the open ones")
+                .with_code(Code::UnknownRequest))
         }
         answer => answer,
     }

@@ -14,12 +14,12 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::reason;
-use commands::text::{Columns, NONE, field, note, pluralize, short};
+use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
 use http::Method;
 use kernel::base::limits::APPROVAL_RECEIVERS;
 use kernel::points::compensate::content_key;
-use kernel::{Compensation, Feature, Points, RoundId};
+use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
 const ROUTE: &str = "/v1/compensations";
@@ -71,12 +71,6 @@ impl Compensate {
     pub async fn run(self) -> Result<(), Failure> {
         let lines = file::read(&self.file)?;
         let api = self.connection.operator_api()?;
-        if !self.again && api.cluster_has(Feature::PaidLines).await? == Some(false) {
-            note(
-                "warning: until all supers are upgraded, the cluster recognises only a whole file; if you have edited one, \
-                 delete the lines that were paid",
-            );
-        }
         if self.dry_run {
             return self.show(&api, &lines).await;
         }

@@ -178,8 +178,8 @@ fn renewal_failure(mut failure: Failure) -> Failure {
     }
 
     if failure.has_code(Code::OperatorExists) {
-        let hint = "a renewal keeps the role, and needs all supers upgraded. Otherwise, revoke and add the name on a \
-                    super's machine, with --config";
+        let hint =
+            "a renewal keeps the role. For another one, revoke and add the name on a super's machine, with --config";
         failure.hint = Some(hint.into());
     }
     Failure { message: format!("the printed token is not valid, so keep your old one: {}", failure.message), ..failure }

@@ -50,7 +50,7 @@ impl Payout {
                 let api = source.api()?;
                 let list = pages::List::new(&api, format!("{ROUTE}/{name}/rows"), "rows");
                 let listing = Listing::new(list.with(&query_parameters(&[("search", &search)])), source.output());
-                page.show(listing.sorted(sort.as_deref(), &["name"]), show_text).await.map(drop)
+                page.show(listing.sorted(sort.as_deref(), "name"), show_text).await.map(drop)
             }
         }
     }
@@ -235,7 +235,7 @@ mod tests {
 
     pub fn payout() -> PayoutView {
         let payout = json!({ "name": "march", "number": 3, "time_ms": 0, "round": 812, "index": 900, "minimum": 1,
-            "rows": 2, "points": 30, "digest": "sha256:00" });
+            "rows": 2, "points": 30, "digest": "sha256:00", "returned": { "members": 0, "points": 0 } });
         decode(&payout).unwrap()
     }
 
@@ -248,7 +248,7 @@ mod tests {
     #[test]
     fn a_payout_is_shown_with_its_amounts_and_returns() {
         let rows = json!([
-            { "node": KEY, "name": "home-1", "address": FIRST, "points": 20, "amount": "5" },
+            { "node": KEY, "name": "home-1", "address": FIRST, "points": 20, "amount": "5", "returned": false },
             { "node": KEY, "address": "account 7", "points": 10, "amount": "2.5", "returned": true },
         ]);
         let total = json!({ "members": 1, "points": 20, "amount": "5" });
@@ -277,7 +277,9 @@ on all pages, without returned rows: 20 points to 1 node, amount 5
 
     #[test]
     fn the_list_ends_with_the_sum_of_all_pages() {
-        let text = |payouts| list_text(&decode(&json!({ "payouts": payouts, "total_points": 75 })).unwrap());
+        let text = |payouts| {
+            list_text(&decode(&json!({ "payouts": payouts, "total_points": 75, "makes_payouts": true })).unwrap())
+        };
         check(
             &text(vec![payout()]),
             "

@@ -149,8 +149,9 @@ fn slot_remarks(slot: Slot, row: &SlotView) -> String {
             (false, true) => ": in an emergency, without notice",
             (false, false) => "",
         };
-        let date = scheduled.from_ms.map(|ms| format!(" (about {})", time(ms))).unwrap_or_default();
-        remarks.push_str(&format!("{slot}: {digest} decides from round {} on{date}{cause}\n", scheduled.round));
+        let round = scheduled.round;
+        let date = time(scheduled.from_ms);
+        remarks.push_str(&format!("{slot}: {digest} decides from round {round} on (about {date}){cause}\n"));
         remarks.extend(scheduled.policy.iter().map(|policy| approvals_remark(slot, "scheduled", policy)));
     }
 
@@ -233,8 +234,7 @@ impl AcceptPolicy {
 
         let MemberSummary { mut held, held_total, .. } = api.read("/v1/followers/summary").await?;
         held.retain(|_| was_held);
-        // A super before 0.15.0 sends no number.
-        let total = if was_held { held_total.max(held.len()) } else { 0 };
+        let total = if was_held { held_total } else { 0 };
         if self.dry_run {
             return self
                 .connection
@@ -347,9 +347,7 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             format!("cancelled the activation of {}, which was just scheduled; {active} stays active", field(digest))
         }
         _ if let Some(target) = target => {
-            // A super of an earlier release gives a rollback the same memory as an activation.
-            let handover = target.rollback_handover.clone().or_else(|| target.handover.clone());
-            let memory = handover_text(Some(&PolicyView { handover, ..target.clone() }), answer);
+            let memory = handover_text(target.rollback_handover.as_ref());
             let changes = diff_lines(&target.diff);
             let signers = signers_line(target.approvals.as_ref());
             format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
@@ -363,7 +361,7 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
 
 #[cfg(test)]
 mod tests {
-    use api::view::{FailureView, ScheduledView, SlotFault};
+    use api::view::{FailureView, HandoverView, ScheduledView, SlotFault};
     use serde_json::json;
 
     use super::*;
@@ -408,7 +406,11 @@ ban: staged policy cc: approved by alice, bob
             "the previous ban policy decides from round 9 on: old (d)"
         );
 
-        let restarted = rollback_text(Slot::Ban, &first, &EffectiveFrom { strikes_reset: 2, ..answer.clone() });
+        let summary = Some("strikes of 2 nodes start at 0".into());
+        let mut restarting = first.clone();
+        restarting.previous.as_mut().unwrap().rollback_handover =
+            Some(HandoverView { summary, ..HandoverView::default() });
+        let restarted = rollback_text(Slot::Ban, &restarting, &answer);
         assert!(restarted.contains("old (d); strikes of 2 nodes start at 0"), "{restarted}");
 
         let digest = Some("d".to_owned());
@@ -417,7 +419,7 @@ ban: staged policy cc: approved by alice, bob
             digest,
             policy: policy("next"),
             round: 99,
-            from_ms: None,
+            from_ms: 0,
             returned: false,
             emergency,
             cancellable: true,
@@ -474,7 +476,7 @@ ban: staged policy cc: approved by alice, bob
                 digest: Some("sha256:bb".into()),
                 policy: Some(policy("sha256:bb")),
                 round: 9,
-                from_ms: Some(86_400_000),
+                from_ms: 86_400_000,
                 returned: false,
                 emergency: false,
                 cancellable: true,

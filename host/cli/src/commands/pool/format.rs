@@ -44,9 +44,7 @@ pub enum Omission {
 impl Omission {
     pub const fn text(self) -> &'static str {
         match self {
-            Self::HostName => {
-                "the supers have not reported at which address its DNS name passed; wait a few rounds, or upgrade them"
-            }
+            Self::HostName => "the supers have not reported at which address its DNS name passed; wait a few rounds",
             Self::Family => "the address that passed is not of --family",
             Self::Scheme => {
                 "it has another scheme than this file; choose one with --scheme, or mix them with haproxy or urls"
@@ -149,7 +147,6 @@ impl Layout {
         for (why, names) in &omitted {
             text.extend(names.iter().map(|name| format!("# {name}{LEFT_OUT}{}\n", why.text())));
         }
-        // Supers of earlier releases report neither candidates nor the origins of endpoints.
         if let Some(scope) = &pool.scope {
             text.push_str(&removal::record_of(scope, &servers));
         }

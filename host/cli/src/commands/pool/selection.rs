@@ -1,11 +1,9 @@
 //! The filters that a super applies to the pool.
 
-use api::problem::Code;
 use api::view::AddressFamily;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::client::query_parameters;
-use commands::failure::Failure;
 use commands::options::values::name;
 use kernel::members::labels::LabelFilter;
 
@@ -49,12 +47,4 @@ impl Selection {
 fn family() -> impl TypedValueParser<Value = AddressFamily> {
     let parse = |text: String| if text.ends_with('4') { AddressFamily::Ipv4 } else { AddressFamily::Ipv6 };
     PossibleValuesParser::new(["ipv4", "ipv6"]).map(parse)
-}
-
-/// A super of an earlier release rejects a filter that it does not know.
-pub fn with_upgrade_hint(failure: Failure) -> Failure {
-    if failure.has_code(Code::BadQuery) && failure.message.contains("unknown") {
-        return Failure { hint: Some("upgrade the supers, or leave out that filter".into()), ..failure };
-    }
-    failure
 }

@@ -16,7 +16,7 @@ use local::retry::RetryDelay;
 use tokio::sync::watch::Sender;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::selection::{Selection, with_upgrade_hint};
+use super::selection::Selection;
 use super::{STALE, STALE_HINT};
 
 const EVENTS: &str = "/v1/events?kinds=round,ban,change,owner,settings";
@@ -73,8 +73,7 @@ impl Source {
         let stale_etag = self.stale.get(&api.address());
         let etag = stale_etag.or(self.known.as_ref().map(|(_, etag)| etag)).map(String::as_str);
 
-        let answer = api.get_if_changed(&self.selection.route(), etag).await.map_err(with_upgrade_hint);
-        let Some((answer, etag)) = answer? else {
+        let Some((answer, etag)) = api.get_if_changed(&self.selection.route(), etag).await? else {
             if stale_etag.is_some() {
                 return Err(stale());
             }

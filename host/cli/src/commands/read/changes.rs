@@ -3,13 +3,13 @@
 use api::view::{self, CHANGE_TOPICS};
 use clap::Args;
 use commands::client::pages::List;
-use commands::client::{is_bad_request, query_parameters};
+use commands::client::query_parameters;
 use commands::failure::Failure;
 use commands::options::output::Format;
 use commands::options::pages::{Listing, PageOptions};
 use commands::options::resolve;
 use commands::options::source::ReadOptions;
-use commands::read::events::{author, change_text};
+use commands::read::events::change_text;
 use commands::text::{Columns, name_or_key, time};
 
 /// Show the change log: what changed, by whom, when and why
@@ -61,21 +61,12 @@ impl Changes {
 
         // In a super's folder, this shows the cluster that an operator's commands change.
         let api = self.source.api()?;
-        let list = List::new(&api, "/v1/changes", "changes").with(&filters);
-        let Err(failure) = self.show(list, text).await else { return Ok(()) };
-        Err(resolve::suggest_name(&api, self.node.as_deref().as_slice(), failure).await)
-    }
-
-    async fn show(&self, list: List<'_>, text: impl Fn(&view::Changes) -> String + Sync) -> Result<(), Failure> {
         let output = self.source.output();
-        if !self.all && self.kind.is_none() && output.output == Format::Table {
-            match self.page.show(Listing::new(list.clone().with("&routine=false"), output), &text).await {
-                // Older supers have no filters.
-                Err(failure) if is_bad_request(&failure) => {}
-                shown => return shown.map(drop),
-            }
-        }
-        self.page.show(Listing::new(list, output), &text).await.map(drop)
+        let hides_routine = !self.all && self.kind.is_none() && output.output == Format::Table;
+        let routine = if hides_routine { "&routine=false" } else { "" };
+        let list = List::new(&api, "/v1/changes", "changes").with(&(filters + routine));
+        let Err(failure) = self.page.show(Listing::new(list, output), text).await else { return Ok(()) };
+        Err(resolve::suggest_name(&api, self.node.as_deref().as_slice(), failure).await)
     }
 }
 
@@ -83,7 +74,7 @@ fn table(answer: &view::Changes) -> Columns {
     let mut columns = Columns::new(&["time", "by", "super", "change"]);
     for change in &answer.changes {
         let via = name_or_key(change.super_name.as_ref(), &change.via);
-        columns.row([time(change.time_ms), author(change), via, change_text(change)]);
+        columns.row([time(change.time_ms), change.author.clone(), via, change_text(change)]);
     }
     columns
 }
@@ -101,15 +92,18 @@ mod tests {
         let answer = json!({ "changes": [
             { "index": 4, "part": 0, "time_ms": 0, "by": "token", "author": "alice", "super": KEY,
               "super_name": "super-1", "what": "policy ban", "text": "activated ban-strikes", "reason": "milder",
+              "topic": "policies", "kind": "activation", "routine": false, "nodes": [],
               "diff": [{ "key": "ban", "old": 5, "new": 40, "text": "ban: 5 → 40 (50 s → 6 min 40 s)" }] },
-            { "index": 5, "part": 0, "time_ms": 0, "by": "cluster", "what": "feature level", "to": "5" },
+            { "index": 5, "part": 0, "time_ms": 0, "by": "cluster", "author": "cluster", "what": "feature level",
+              "text": "raised the feature level from 14 to 15", "topic": "cluster", "kind": "feature_level",
+              "routine": false, "nodes": [], "diff": [] },
         ] });
         check(
             &table(&decode(&answer).unwrap()).text(""),
             "
 time                  by       super    change
 1970-01-01 00:00:00Z  alice    super-1  activated ban-strikes; ban: 5 → 40 (50 s → 6 min 40 s); reason: milder
-1970-01-01 00:00:00Z  cluster  -        feature level: 5
+1970-01-01 00:00:00Z  cluster  -        raised the feature level from 14 to 15
 ",
         );
     }

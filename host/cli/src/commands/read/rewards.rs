@@ -30,7 +30,7 @@ impl Rewards {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.source.api()?;
         let listing = Listing::new(List::new(&api, "/v1/rewards", "rewards"), self.source.output());
-        self.page.show(listing.sorted(self.sort.as_deref(), &["name"]), rewards_text).await.map(drop)
+        self.page.show(listing.sorted(self.sort.as_deref(), "name"), rewards_text).await.map(drop)
     }
 }
 
@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn rewards_end_with_the_total() {
-        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 14, "penalties": 1, "paid_out": 9 }], "total_issued": 45 });
+        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 14, "penalties": 1,
+            "claimed_to_wallets": 5, "paid_out": 9 }], "total_issued": 45 });
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "

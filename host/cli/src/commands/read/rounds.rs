@@ -52,8 +52,8 @@ enum RoundsChange {
 }
 
 fn rounds_text(answer: &view::Rounds) -> String {
-    let has_doubt = answer.rounds.iter().any(|round| round.node_counts().doubtful > 0);
-    let has_maintenance = answer.rounds.iter().any(|round| round.node_counts().maintenance > 0);
+    let has_doubt = answer.rounds.iter().any(|round| round.nodes.doubtful > 0);
+    let has_maintenance = answer.rounds.iter().any(|round| round.nodes.maintenance > 0);
     let has_checks = answer.rounds.iter().any(|round| round.checks.is_some());
 
     let mut titles = vec!["round", "time", "up", "down"];
@@ -70,7 +70,7 @@ fn rounds_text(answer: &view::Rounds) -> String {
 
     let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
     for round in &answer.rounds {
-        let nodes = round.node_counts();
+        let nodes = round.nodes;
         let mut cells = vec![field(&round.round), time(round.time_ms), field(&nodes.up), field(&nodes.down)];
         if has_doubt {
             cells.push(field(&nodes.doubtful));
@@ -109,7 +109,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
         ("settled", time(round.time_ms)),
         ("suspect", field(&round.suspect)),
         ("causes", field(&round.causes)),
-        ("nodes", round.node_counts().to_string()),
+        ("nodes", round.nodes.to_string()),
         ("points earned", field(&round.issued)),
         ("changes of standing", field(&round.moves)),
         (
@@ -182,6 +182,7 @@ mod tests {
         let digest = "sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
         let round = json!({
             "round": 9, "term": 1, "time_ms": 1_764_064_502_123_u64, "suspect": true, "causes": ["lag"], "up": 3, "down": 1,
+            "nodes": { "up": 3, "down": 1, "doubtful": 0, "maintenance": 0, "unknown": 0 }, "banned": 0,
             "unknown": 0, "issued": 30, "moves": 0, "deferred": 0, "held": 0, "clamped": 0,
             "policies": { "reward": digest, "ban": null }, "settings_version": 1, "digest": digest,
             "members": 4, "marks": { "missing": 1, "trusted_up": 4, "partials": 1, "lagging": 1, "asked_twice": 0,

@@ -204,7 +204,7 @@ fn super_of(
         // Another machine has chosen this address.
         Ok(url) => Ok(env.client(&url)?.authorized(token.map(Token::only_on_request))),
         Err(failure) if is_named && env.api.is_none() => Err(failure),
-        // Supers before release 0.6.0 announce no URL.
+        // No super has announced a URL to this node yet.
         Err(_) => env.default_client(token),
     }
 }

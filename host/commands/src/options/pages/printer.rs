@@ -32,10 +32,6 @@ impl<'a, 'b> Printer<'a, 'b> {
         Self { field, table, fields: None, waiting: String::new(), count: 0 }
     }
 
-    pub(super) const fn is_unused(&self) -> bool {
-        self.fields.is_none()
-    }
-
     pub(super) fn add(&mut self, Page { items, fields }: Page) -> Result<(), Failure> {
         if self.table.is_none() {
             self.print_items(&items)?;
@@ -57,7 +53,7 @@ impl<'a, 'b> Printer<'a, 'b> {
     }
 
     fn print_items(&self, items: &[Value]) -> Result<(), Failure> {
-        let mut text = if self.is_unused() { format!("{{\n  \"{}\": [", self.field) } else { String::new() };
+        let mut text = if self.fields.is_none() { format!("{{\n  \"{}\": [", self.field) } else { String::new() };
         for (at, item) in items.iter().enumerate() {
             let comma = if self.count + at == 0 { "" } else { "," };
             text.extend([comma, "\n    ", &indented(item, "    ")]);

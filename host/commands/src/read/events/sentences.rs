@@ -36,11 +36,9 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
     match EventKind::parse(kind)? {
         EventKind::Round if data.get("standing").is_some() => Some(own_round(&decode(data).ok()?)),
         EventKind::Round => {
-            let summary: RoundSummary = decode(data).ok()?;
-            let counts = summary.node_counts();
-            let RoundSummary { round, issued, suspect, causes, .. } = summary;
+            let RoundSummary { round, nodes, issued, suspect, causes, .. } = decode(data).ok()?;
             let causes = if suspect { format!(", suspect: {}", field(&causes)) } else { String::new() };
-            Some(format!("round {round}: {counts}, earned {issued}{causes}"))
+            Some(format!("round {round}: {nodes}, earned {issued}{causes}"))
         }
         EventKind::Warning => {
             let WarningEvent { node, name, warning, .. } = decode(data).ok()?;
@@ -60,7 +58,7 @@ fn describe(kind: &str, data: &Value) -> Option<String> {
         }
         EventKind::Settings | EventKind::Change => {
             let change: ChangeView = decode(data).ok()?;
-            Some(format!("{}; by {}", change_text(&change), author(&change)))
+            Some(format!("{}; by {}", change_text(&change), change.author))
         }
         EventKind::Owner => owner(&decode(data).ok()?),
         EventKind::Payout => {
@@ -96,30 +94,17 @@ fn points(count: i64) -> String {
     pluralize(&count, "point", "points")
 }
 
-/// An entry of the change log with its reason. Older supers send no sentence.
+/// An entry of the change log with its reason.
 pub fn change_text(change: &ChangeView) -> String {
-    let text = match (&change.from, &change.to) {
-        _ if !change.text.is_empty() => change.text.clone(),
-        (None, None) => change.what.clone(),
-        (None, Some(to)) => format!("{}: {to}", change.what),
-        (Some(from), to) => format!("{}: {from} → {}", change.what, field(to)),
-    };
-
+    let text = &change.text;
     let further = change.diff.iter().map(|difference| difference.text.as_str()).filter(|line| !text.contains(*line));
     let parts: Vec<&str> = std::iter::once(text.as_str()).chain(further).collect();
     let reason = change.reason.as_ref().map(|reason| format!("; reason: {reason}")).unwrap_or_default();
     parts.join("; ") + &reason
 }
 
-/// Who made a change.
-pub fn author(change: &ChangeView) -> String {
-    let named = Some(&change.author).filter(|author| !author.is_empty()).or(change.operator.as_ref());
-    named.map_or_else(|| change.by.to_string(), Clone::clone)
-}
-
 fn own_round(event: &OwnRoundEvent) -> String {
-    // A super of an earlier release sends only the presence.
-    let state = event.state.state.map(NodeState::name).or(event.presence.as_deref()).unwrap_or("unknown");
+    let state = event.state.state.unwrap_or(NodeState::Unknown).name();
     let cause = event.state.state_cause.as_ref().map(|cause| format!(" (it {cause})")).unwrap_or_default();
     let warning = event.warning.as_ref().map(|warning| format!("; {warning}")).unwrap_or_default();
 
@@ -227,6 +212,7 @@ fn fields(data: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use api::view::NodeCounts;
     use serde_json::json;
 
     use super::*;
@@ -236,19 +222,24 @@ mod tests {
     fn samples() -> Vec<(&'static str, Value, &'static str)> {
         let moved =
             json!({ "from": "good", "to": "warned", "reason": "1 miss", "index": 1, "strikes": 1, "by": "policy" });
-        let changed = json!({ "index": 1, "part": 0, "by": "token", "operator": "alice", "what": "setting a.b",
-            "from": "1", "to": "2", "reason": "why not" });
+        let changed = json!(ChangeView {
+            author: "alice".into(),
+            text: "set a.b: 1 → 2".into(),
+            reason: Some("why not".into()),
+            ..ChangeView::default()
+        });
+        let nodes = NodeCounts { up: 2, down: 1, ..NodeCounts::default() };
         let digest = format!("sha256:{KEY}");
 
         vec![
             (
                 "round",
-                json!(RoundSummary { round: 3, up: 2, down: 1, issued: 20, ..RoundSummary::default() }),
+                json!(RoundSummary { round: 3, nodes, issued: 20, ..RoundSummary::default() }),
                 "round 3: up 2, down 1, unknown 0, earned 20",
             ),
             (
                 "round",
-                json!({ "round": 3, "presence": "up", "standing": "good", "earned": 1, "wallet": 0 }),
+                json!({ "round": 3, "state": "up", "standing": "good", "earned": 1, "wallet": 0 }),
                 "round 3: up, with the standing good and 1 point",
             ),
             (
@@ -281,8 +272,8 @@ mod tests {
                 "in round 9, the shadow ban policy 8a88e3dd gave 1 node other points, and 2 another standing",
             ),
             ("leader", json!({ "term": 2, "leader": KEY }), "the super 8a88e3dd is the leader in term 2"),
-            ("settings", changed.clone(), "setting a.b: 1 → 2; reason: why not; by alice"),
-            ("change", changed, "setting a.b: 1 → 2; reason: why not; by alice"),
+            ("settings", changed.clone(), "set a.b: 1 → 2; reason: why not; by alice"),
+            ("change", changed, "set a.b: 1 → 2; reason: why not; by alice"),
             (
                 "owner",
                 json!({ "what": "maintenance", "start_ms": 0, "end_ms": 60_000 }),

@@ -23,7 +23,7 @@ pub fn nodes_text(nodes: &[NodeView]) -> String {
 }
 
 fn state_word(node: &NodeView) -> Option<String> {
-    NodeState::of_view(node).map(|state| state.to_string())
+    node.state.state.map(|state| state.to_string())
 }
 
 /// The API gives a node from a list the role `follower`, although it runs none.
@@ -39,7 +39,7 @@ fn name_text(node: &NodeView, name_counts: &BTreeMap<&str, usize>) -> String {
 
 fn standing_text(node: &NodeView) -> String {
     let standing = node.standing.as_deref().unwrap_or_default();
-    if NodeState::of_view(node).is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
+    if node.state.state.is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
         return NONE.into();
     }
 
@@ -96,8 +96,7 @@ pub(super) fn sorted_nodes_text(nodes: &[NodeView], uptimes: Option<&Uptimes>, s
     if nodes.iter().any(|node| state_word(node).is_some()) {
         add("state", &|node| field(&state_word(node)));
     }
-    // An older super sends no causes, so only the standing shows a ban.
-    if sort == "standing" || nodes.iter().any(|node| node.standing.is_some() && node.state.state.is_none()) {
+    if sort == "standing" {
         add("standing", &standing_text);
     }
 
@@ -149,10 +148,6 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     ];
 
     rows.extend(state::rows(&node.state));
-    if node.state.state.is_none() {
-        rows.push(("state", field(&state_word(node))));
-        rows.extend(detail.cause.as_ref().map(|cause| ("cause", field(&cause.text))));
-    }
     if has_never_served {
         rows.push(("last up", "never".into()));
     }
@@ -164,7 +159,7 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("reason", field(&detail.reason)),
         ("strikes", field(&detail.strikes)),
     ]);
-    rows.extend(warning_rows(detail));
+    rows.extend(node.warnings.iter().map(|warning| ("warning", field(&warning.text))));
     if let Some(ban) = &detail.ban {
         let end = if ban.over {
             let event = if node.list.is_some() { "passes a check" } else { "connects" };
@@ -184,8 +179,6 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("protocol", field(&node.version)),
         ("stream open", if node.list.is_none() { field(&node.connected) } else { NONE.into() }),
         ("in the queue", field(&node.queued)),
-        // An older super sends no condition.
-        ("presence", if node.condition.is_none() { field(&node.presence) } else { NONE.into() }),
         ("joined in round", field(&node.joined_round)),
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
@@ -243,17 +236,6 @@ fn rare_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
     }
 
     rows
-}
-
-fn warning_rows(detail: &NodeDetail) -> Vec<(&'static str, String)> {
-    if !detail.node.warnings.is_empty() {
-        return detail.node.warnings.iter().map(|warning| ("warning", field(&warning.text))).collect();
-    }
-
-    // A super before 0.15.0 sends no list.
-    let same_key =
-        detail.same_key.iter().map(|from| ("same key", format!("another machine connects with this key, from {from}")));
-    [("warning", field(&detail.warning))].into_iter().chain(same_key).collect()
 }
 
 #[cfg(test)]
@@ -361,7 +343,12 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
 
     #[test]
     fn a_node_that_is_excluded_for_its_version_is_outdated_and_not_good() {
-        let node = NodeView { version: Some("0.1".into()), outdated: Some(">=0.2, <0.3".into()), ..follower() };
+        let node = NodeView {
+            state: in_state(NodeState::Outdated),
+            version: Some("0.1".into()),
+            outdated: Some(">=0.2, <0.3".into()),
+            ..follower()
+        };
         let table = nodes_text(std::slice::from_ref(&node));
         assert!(table.contains("outdated") && !table.contains("good"), "{table}");
         let text = node_text(&NodeDetail { node, ..NodeDetail::default() }, None);
@@ -369,16 +356,17 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
     }
 
     #[test]
-    fn a_node_that_never_worked_or_is_expelled_at_an_earlier_release_is_not_good() {
+    fn a_node_that_never_worked_or_is_expelled_is_not_good() {
         let never = NodeView { state: in_state(NodeState::Down), ..follower() };
-        let expelled = NodeView { condition: Some("out".into()), expelled: true, ..follower() };
-        let table = nodes_text(&[never, expelled]);
+        let expelled = NodeView { state: in_state(NodeState::Expelled), last_served_ms: Some(1), ..follower() };
+        let table = sorted_nodes_text(&[never, expelled], None, Some("standing"));
         assert!(table.contains(" down ") && table.contains(" expelled ") && !table.contains("good"), "{table}");
     }
 
     #[test]
     fn the_table_does_not_call_a_node_banned_after_the_end_of_its_ban() {
-        let table = nodes_text(&[NodeView { standing: Some("banned".into()), ban_ended: true, ..follower() }]);
+        let node = NodeView { standing: Some("banned".into()), ban_ended: true, ..follower() };
+        let table = sorted_nodes_text(&[node], None, Some("standing"));
         assert!(table.contains("ban ended") && !table.contains("banned"), "{table}");
     }
 
@@ -391,6 +379,10 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
         let detail = NodeDetail {
             node: NodeView {
                 node: "8a".into(),
+                state: StateView {
+                    state_cause: Some("failed its check: answered 404".into()),
+                    ..in_state(NodeState::Banned)
+                },
                 standing: Some("banned".into()),
                 version,
                 software,
@@ -408,7 +400,8 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
             reason,
             ..NodeDetail::default()
         };
-        let uptime = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50 });
+        let uptime = serde_json::json!({ "days": 1, "rounds_up": 3, "rounds": 6, "percent": 50,
+            "suspect": 0, "maintenance": 0, "unknown": 0 });
 
         check(
             &node_text(&detail, Some(decode(&uptime).unwrap())),
@@ -416,6 +409,7 @@ a.org  8a88e3dd  listed  dropped  mirrors  country=DE  -
 node          8a
 name          follower-1
 role          follower
+state         banned
 cause         failed its check: answered 404
 cure          Repair the node's service, and then let a super check it again.
 standing      banned

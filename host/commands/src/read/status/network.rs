@@ -25,16 +25,11 @@ pub(super) struct Network {
 struct Troubles {
     not_up: Vec<TroubledNode>,
     not_up_total: usize,
-    // An older super sends only the first list.
-    #[serde(default)]
     idle: Vec<TroubledNode>,
-    #[serde(default)]
     idle_total: usize,
     group_by: Option<String>,
-    #[serde(default)]
     troubled_groups: Vec<NodeGroup>,
-    /// `None` from a super that also lacks the filter `idle`.
-    troubled_groups_total: Option<usize>,
+    troubled_groups_total: usize,
 }
 
 #[derive(Deserialize)]
@@ -75,21 +70,17 @@ async fn read<T: DeserializeOwned>(api: &ApiClient, route: &str, what: &str) -> 
     })
 }
 
-/// The paragraph on the health of the network; empty if an older super sent none.
+/// The paragraph on the health of the network.
 fn health_text(health: &NetworkHealth) -> String {
-    if health.text.is_empty() {
-        return String::new();
-    }
     let lines: String = std::iter::once(&health.text).chain(&health.caveat).map(|line| sentence(line, 0)).collect();
     lines + "\n"
 }
 
 impl Troubles {
     fn text(&self) -> String {
-        let idle_state = if self.troubled_groups_total.is_some() { "idle" } else { "no_traffic" };
         let lists = [
-            ("not up", &self.not_up, self.not_up_total, "pingward nodes --state not_up".to_owned()),
-            ("without traffic", &self.idle, self.idle_total, format!("pingward nodes --state {idle_state}")),
+            ("not up", &self.not_up, self.not_up_total, "pingward nodes --state not_up"),
+            ("without traffic", &self.idle, self.idle_total, "pingward nodes --state idle"),
         ];
 
         let names_fit = self.not_up_total.max(self.idle_total) <= SHOWN_NODES;
@@ -119,7 +110,7 @@ impl Troubles {
         };
         let lines: String = self.troubled_groups.iter().filter_map(line).collect();
 
-        match self.troubled_groups_total.unwrap_or_default().saturating_sub(self.troubled_groups.len()) {
+        match self.troubled_groups_total.saturating_sub(self.troubled_groups.len()) {
             0 => lines,
             count => format!("{lines}and {}\n", pluralize(&count, "other group", "other groups")),
         }
@@ -153,18 +144,21 @@ mod tests {
     use crate::client::decode;
 
     #[test]
-    fn the_health_is_a_paragraph_of_its_own_if_the_super_sends_it() {
+    fn the_health_is_a_paragraph_of_its_own() {
         let health = |text: &str, caveat: Option<&str>| {
             health_text(&NetworkHealth { text: text.into(), caveat: caveat.map(Into::into), ..Default::default() })
         };
         assert_eq!(health("It seems to be down.", Some("It is suspect.")), "It seems to be down.\nIt is suspect.\n\n");
-        assert_eq!(health("", None), "");
+        assert_eq!(health("It is healthy.", None), "It is healthy.\n\n");
     }
 
     #[test]
     fn a_long_list_names_the_first_nodes_and_counts_the_others() {
         let nodes = vec![json!({ "node": "8a", "state": "banned", "state_cause": "was not connected" }); 20];
-        let text = decode::<Troubles>(&json!({ "not_up": nodes, "not_up_total": 36 })).unwrap().text();
+        let page = json!({
+            "not_up": nodes, "not_up_total": 36, "idle": [], "idle_total": 0, "troubled_groups": [], "troubled_groups_total": 0,
+        });
+        let text = decode::<Troubles>(&page).unwrap().text();
 
         assert_eq!(text.matches("was not connected").count(), SHOWN_NODES);
         assert!(text.ends_with("and 31 others: see `pingward nodes --state not_up`\n\n"), "{text}");
@@ -176,6 +170,7 @@ mod tests {
         let page = json!({
             "not_up": [{ "node": "8a", "name": "attic", "state": "down" }], "not_up_total": 6, "group_by": "country",
             "troubled_groups": [{ "value": "is", "conditions": conditions, "idle": 0, "health": "down" }],
+            "troubled_groups_total": 1, "idle": [], "idle_total": 0,
         });
 
         let text = decode::<Troubles>(&page).unwrap().text();
@@ -190,7 +185,7 @@ mod tests {
             let group =
                 json!({ "value": "host07", "conditions": conditions, "idle": 0, "health": "down", "since_ms": 0 });
             let page = json!({
-                "not_up": [{ "node": "8a", "name": "attic", "state": "down" }], "not_up_total": not_up_total,
+                "not_up": [{ "node": "8a", "name": "attic", "state": "down" }], "not_up_total": not_up_total, "idle": [],
                 "idle_total": idle_total, "group_by": "provider", "troubled_groups": [group], "troubled_groups_total": 3,
             });
             decode::<Troubles>(&page).unwrap().text()

@@ -7,8 +7,6 @@ use api::view::{ImportRefusal, ImportedRecords, RecordRange};
 use kernel::records::record_set::RecordSet;
 use serde::Serialize;
 
-use crate::failure::Failure;
-
 /// Why intact records are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -62,11 +60,9 @@ pub(super) struct Tally {
     imported: u64,
     /// What the node's limits exclude, by its last answer. Later requests can displace the records of earlier ones.
     deleted: RecordSet,
-    /// The sum of the answers, because a node of release 0.10.0 names no ranges.
+    /// The sum of the answers: the records that the limits excluded on arrival. Others were displaced later.
     beyond_limits: u64,
     refused: BTreeMap<ImportRefusal, RecordSet>,
-    /// Why such a node has first refused a whole request.
-    pub request_failure: Option<Failure>,
 }
 
 impl Tally {
@@ -87,11 +83,6 @@ impl Tally {
     pub(super) fn refuse(&mut self, reason: ImportRefusal, records: &RecordSet) {
         let refused = self.refused.entry(reason).or_default();
         *refused = std::mem::take(refused).union(records);
-    }
-
-    pub(super) fn refuse_request(&mut self, records: &RecordSet, why: Failure) {
-        self.refuse(ImportRefusal::Other, records);
-        self.request_failure.get_or_insert(why);
     }
 
     /// The three numbers, which add up to the accepted records.

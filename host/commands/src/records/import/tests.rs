@@ -60,18 +60,21 @@ fn each_record_is_stored_or_left_out_for_one_reason() {
 }
 
 #[test]
-fn an_empty_file_a_stop_and_the_limits_of_an_older_node_fail() {
+fn an_empty_file_a_stop_and_the_limits_of_the_node_fail() {
     let file = SavedFile::open(Path::new("/dev/null"), HINT).unwrap();
     let mut outcome =
         Outcome { file, read: RecordSet::default(), tally: Tally::default(), keys_failure: None, stop: None };
     assert!(outcome.result().unwrap_err().message.ends_with("the file has no records"));
 
     outcome.read = set(1, 3);
-    outcome.tally.add(set(1, 3), &ImportedRecords { imported: 2, beyond_limits: 1, ..ImportedRecords::default() });
+    let deleted = RecordRange::all_of(&set(1, 1));
+    let answer = ImportedRecords { imported: 2, beyond_limits: 1, deleted, ..ImportedRecords::default() };
+    outcome.tally.add(set(1, 3), &answer);
     assert!(outcome.result().unwrap_err().hint.unwrap().contains("limits"));
 
     outcome.read = set(1, 5);
     outcome.stop = Some((4, Failure::plain("no answer")));
     let message = outcome.result().unwrap_err().message;
-    assert!(message.contains("from line 4 on: no answer\n  sequences 4 to 5: the node has not confirmed"), "{message}");
+    assert!(message.contains("from line 4 on: no answer\n"), "{message}");
+    assert!(message.contains("\n  sequences 4 to 5: the node has not confirmed"), "{message}");
 }

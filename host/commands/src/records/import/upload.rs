@@ -17,7 +17,7 @@ const REQUEST_BYTES: usize = 2 << 20;
 
 pub(super) struct Upload<'a> {
     api: &'a ApiClient,
-    /// The next request. It has batches of one set, because a node of release 0.10.0 refuses a request as a whole.
+    /// The next request. It has batches of one set, so that the answer shows whether the node knows that set.
     waiting: Vec<SealedBatch>,
     records: RecordSet,
     bytes: usize,
@@ -76,7 +76,7 @@ impl<'a> Upload<'a> {
             Ok(answer) => self.count(set, records, &decode(&answer)?),
             Err(failure) if failure.has_code(Code::NotImported) => match failure.fact("result") {
                 Some(result) => self.count(set, records, &decode(result)?),
-                None => self.tally.refuse_request(&records, failure),
+                None => return Err(failure),
             },
             Err(failure) => return Err(failure),
         }

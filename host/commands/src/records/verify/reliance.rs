@@ -44,7 +44,7 @@ impl Reliance {
         }
 
         if !lines.is_empty() && keys.validators.tenures.is_none() {
-            lines.push("these keys list no tenures; save them from a super once all supers run 0.15.0 or later".into());
+            lines.push("these keys list no tenures; save them from a super again".into());
         }
         lines
     }

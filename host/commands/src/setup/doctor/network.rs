@@ -155,10 +155,10 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("service", detail, "restart the node"));
     }
 
-    if let Some(group) = status.group.as_ref().filter(|group| group.voters > Some(1)) {
+    if let Some(group) = status.group.as_ref().filter(|group| group.voters > 1) {
         findings.extend(status.round.zip(group.state_ms).map(|(round, ms)| data_files::end_of_files(round, ms)));
     }
-    if status.group.as_ref().is_some_and(|group| group.voters == Some(1) && group.storage == "disk") {
+    if status.group.as_ref().is_some_and(|group| group.voters == 1 && group.storage == "disk") {
         let missing = server::ClusterMarker::beside(&config.key_file).missing_warning();
         findings.extend(missing.map(|(warning, hint)| Finding::warning("key", warning, hint)));
     }
@@ -291,7 +291,7 @@ async fn check_supers(
     };
 
     let answers: Vec<Result<_, SetupError>> = join_all(supers.iter().map(ask)).await;
-    let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_)) | Err(SetupError::Unsupported)));
+    let has_contact = answers.iter().any(|answer| matches!(answer, Ok(Some(_))));
     let reached = supers.iter().zip(&answers).filter(|(_, answer)| answer.is_ok());
     let reached_keys: Vec<NodeId> = reached.filter_map(|(to, _)| known.expected_key(to)).collect();
 

@@ -85,12 +85,11 @@ pub(super) async fn ask_supers(
 /// The finding, and whether other supers would give the same.
 fn describe_error(address: &str, error: &SetupError) -> (Finding, bool) {
     match error {
-        SetupError::Unsupported => (Finding::ok("service", format!("{address} runs a release without checks")), false),
         SetupError::Refused(_) => {
             let detail = "not checked, because supers check only nodes that have joined";
             (Finding::warning("service", detail, "the node joins when it first connects"), true)
         }
-        SetupError::Failed(_) => {
+        SetupError::Failed(_) | SetupError::Unsupported => {
             (Finding::warning("service", format!("not checked by {address}: {error}"), "retry in a minute"), false)
         }
     }
@@ -221,7 +220,7 @@ mod tests {
         assert_eq!(verdict(CheckMode::Observe, CheckOutcome::Failed), Verdict::Warning);
         assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Unknown), Verdict::Warning);
         assert_eq!(verdict(CheckMode::Enforce, CheckOutcome::Passed), Verdict::Ok);
-        assert_eq!(describe_error("a:1", &SetupError::Unsupported).0.verdict, Verdict::Ok);
+        assert_eq!(describe_error("a:1", &SetupError::Unsupported).0.verdict, Verdict::Warning);
     }
 
     #[test]

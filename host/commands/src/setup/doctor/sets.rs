@@ -10,9 +10,6 @@ use crate::text::pluralize;
 const NAMED_SETS: usize = 20;
 
 pub(super) fn check(directory: &Directory) -> Option<Finding> {
-    // No set can be withdrawn until all supers are upgraded.
-    directory.validators.tenures.as_ref()?;
-
     let present = directory.validators.set.len();
     let mut sets: Vec<KnownSet<'_>> = directory.known_sets().collect();
     sets.retain(|set| !set.has_known_tenure() && (1..present).contains(&set.entry.keys.len()));
@@ -44,7 +41,7 @@ mod tests {
     use kernel::records::set_limits::SetLimits;
     use kernel::records::tenure::{Span, Tenure};
     use kernel::records::validators::Validator;
-    use kernel::{FeatureLevel, NodeId, State};
+    use kernel::{NodeId, State};
 
     use super::*;
 
@@ -60,9 +57,7 @@ mod tests {
         state.validators.sets = (1..).zip([1, 2, 3, 2, 1, 3].map(keys)).collect();
         let tenures = (1..).zip([unknown, unknown, unknown, known, Tenure::default()]).collect();
         state.validators.limits = Some(SetLimits { tenures, ..SetLimits::default() });
-        assert!(check(&Directory::of(&state, 0)).is_none(), "the supers are not upgraded yet");
 
-        state.meta.level = FeatureLevel::NEWEST;
         let finding = check(&Directory::of(&state, 0)).unwrap();
         assert!(finding.detail.ends_with(": 1 (1 key), 2 (2 keys)"), "{finding:?}");
     }

@@ -33,16 +33,14 @@ impl ActiveRounds {
         // Activating the active policy again begins nothing.
         let is_beginning = |switch: &PolicySwitch| switch.to == digest && switch.from != digest;
         let switches = read_switches(api, slot, is_beginning).await?;
-        if switches.is_none() {
-            note("note: the super is too old to say since when its policy is active; choose the rounds with --from");
-        } else if switches.as_ref().is_some_and(|switches| switches.is_cut) {
+        if switches.is_cut {
             note(
                 "note: the change log is too long to find since when the policy is active; choose the rounds with --from",
             );
         }
 
         // Without a switch, the policy is older than the change log.
-        let switch = switches.into_iter().flat_map(|switches| switches.newest_first).find(is_beginning);
+        let switch = switches.newest_first.into_iter().find(is_beginning);
         Ok(Self { since: switch.map_or(RoundId(1), |switch| switch.round), last, has_memory })
     }
 

@@ -1,6 +1,5 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
-use api::problem::Code;
 use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
 use commands::block_on;
 use commands::client::ApiClient;
@@ -26,7 +25,7 @@ pub enum DryRun {
     Rounds(Box<DryRunView>),
     /// The result of a signing policy, as JSON and as text.
     Records(Value, String),
-    /// The super has no history yet, or is too old to send it. Its own dry run still works.
+    /// The super has no history yet. Its own dry run still works.
     AskSuper,
 }
 
@@ -51,12 +50,8 @@ pub fn dry_run(
         // Even without a round to compare, the history has the limits that the component must meet.
         let first = first_round.unwrap_or(active.last);
         let filter = RoundFilter { first_round: Some(first.0), last_round: Some(active.last.0), ..Default::default() };
-        match History::open_stored_part(api, &filter) {
-            Ok(Some(history)) => history,
-            Ok(None) => return Ok(DryRun::AskSuper),
-            Err(failure) if failure.has_code(Code::UnknownRoute) => return Ok(DryRun::AskSuper),
-            Err(failure) => return Err(failure),
-        }
+        let Some(history) = History::open_stored_part(api, &filter)? else { return Ok(DryRun::AskSuper) };
+        history
     };
 
     let library = Library::new(history.settings(), Some(api.clone()))?;

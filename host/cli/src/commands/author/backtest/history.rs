@@ -63,10 +63,6 @@ impl History {
 
         let bytes = match fetch(api, format!("/v1/history/start?{}", query.join("&")).trim_end_matches('?')) {
             Err(failure) if failure.has_code(Code::UnknownRound) => return Ok(None),
-            Err(failure) if failure.has_code(Code::UnknownRoute) => {
-                let hint = Some("upgrade the super to this release".into());
-                return Err(Failure { message: "this super is too old to send its history".into(), hint, ..failure });
-            }
             answer => answer?,
         };
 

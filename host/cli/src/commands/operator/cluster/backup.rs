@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::directory::Directory;
-use api::problem::Code;
 use api::request::StoredBackup;
 use clap::Args;
 use commands::client::{ApiClient, SigningContext};
@@ -142,8 +141,6 @@ fn closed_pipe_fails(failure: Failure) -> Failure {
 async fn report(api: &ApiClient, backup: &StoredBackup) {
     let why = match timeout(REPORT_TIMEOUT, api.send(Method::POST, "/v1/cluster/backup/report", backup)).await {
         Ok(Ok(_)) => return,
-        // A cluster with supers of an earlier release records no backups.
-        Ok(Err(failure)) if failure.has_code(Code::UnknownRoute) || failure.has_code(Code::Unsupported) => return,
         Ok(Err(failure)) => failure.message,
         Err(_) => "no answer in time".into(),
     };

@@ -63,12 +63,12 @@ impl ConfirmRestore {
         }
 
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
-        // A cluster below feature level 12 would accept the confirmation, and then use sealed numbers again.
+        // The super would refuse the confirmation, so no question is asked.
         if let Some(message) = lost_history_text(&status) {
             return Err(Failure::new(message, LOST_HISTORY_HINT).with_code(Code::RestoreUnconfirmed));
         }
 
-        // An older super has no parameter `force`, and awaits no super.
+        // The change log must not say that supers were given up if none was awaited.
         let force = self.force && !status.awaited_supers.is_empty();
         let will_be_refused = !force && !status.awaited_supers.is_empty();
         if let Some(text) = hold_text(&status, Length::Short).filter(|_| !will_be_refused) {
@@ -184,10 +184,6 @@ fn kind_lines(kind: &ChangesAfterBackup, length: Length) -> Vec<String> {
 
     let limit = if length == Length::Whole { usize::MAX } else { EXAMPLES };
     let mut lines: Vec<String> = kind.changes.iter().take(limit).map(line).collect();
-    if kind.changes.is_empty() {
-        // Earlier releases send only examples.
-        lines.extend(kind.examples.iter().map(|example| format!("    {}", field(example))));
-    }
 
     let more = (kind.count as usize).saturating_sub(lines.len());
     if more > 0 {

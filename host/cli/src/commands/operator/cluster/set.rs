@@ -11,8 +11,8 @@ use commands::options::values::{assignment, reason};
 use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
+use kernel::Settings;
 use kernel::members::admission::AdmissionMode;
-use kernel::{Feature, Settings};
 
 use crate::commands::operator::change::diff_lines;
 use crate::commands::operator::units::{SettingValue, rounds_for};
@@ -80,7 +80,6 @@ impl Set {
         let key = Settings::full_name(&key);
 
         let api = self.connection.operator_api()?;
-        require_support(&api, key).await?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
 
         let SettingsPreview { diff, warnings, note: all_clear } =
@@ -108,19 +107,6 @@ impl Set {
     }
 }
 
-/// Refuses a key that not all supers know. A super of an earlier release would only answer that it does not exist.
-async fn require_support(api: &ApiClient, name: &str) -> Result<(), Failure> {
-    let Some(key) = Settings::KEYS.iter().find(|key| key.name == name && key.feature() != Feature::Original) else {
-        return Ok(());
-    };
-
-    if matches!(api.cluster_has(key.feature()).await, Ok(Some(false))) {
-        let message = format!("{name} cannot be set while a super runs an older release");
-        return Err(Failure::new(message, "update all supers, then retry after the next round"));
-    }
-    Ok(())
-}
-
 /// The values that change, and the effects on members.
 async fn preview(api: &ApiClient, body: &SetBody) -> Result<SettingsPreview, Failure> {
     decode(&api.send(Method::POST, "/v1/settings/preview", body).await?)
@@ -128,9 +114,8 @@ async fn preview(api: &ApiClient, body: &SetBody) -> Result<SettingsPreview, Fai
 
 fn change_text(key: &str, value: &str, answer: &SettingsChanged) -> String {
     let when = match answer.applies_in_ms {
-        None => String::new(),
-        Some(0) => ", which is the next one".into(),
-        Some(ms) => format!(", in about {}", format_duration(ms)),
+        0 => ", which is the next one".into(),
+        ms => format!(", in about {}", format_duration(ms)),
     };
     format!("{key} = {value} from round {} on{when}", field(&answer.round))
 }
@@ -170,9 +155,8 @@ mod tests {
     #[test]
     fn a_change_is_shown_with_its_round_and_delay() {
         for (applies_in_ms, text) in [
-            (Some(3_600_000), "a.b = 1 from round 9 on, in about 1 h"),
-            (Some(0), "a.b = 1 from round 9 on, which is the next one"),
-            (None, "a.b = 1 from round 9 on"),
+            (3_600_000, "a.b = 1 from round 9 on, in about 1 h"),
+            (0, "a.b = 1 from round 9 on, which is the next one"),
         ] {
             let answer = SettingsChanged { round: 9, memory_empty: 0, applies_in_ms, warnings: Vec::new() };
             assert_eq!(change_text("a.b", "1", &answer), text);

@@ -80,10 +80,7 @@ fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
     }
 
     if let Some(next) = &answer.next {
-        // Older supers send only the new values.
-        let values = next.settings.iter().filter(|_| next.diff.is_empty());
-        let values = values.map(|(key, value)| format!("{key} = {}", field(value)));
-        let changes = next.diff.iter().map(|difference| difference.text.clone()).chain(values);
+        let changes = next.diff.iter().map(|difference| &difference.text);
         text.extend(changes.map(|change| sentence(&format!("from round {} on: {change}", next.round), 2)));
     }
     if let Some(next) = &answer.next_versions {
@@ -106,7 +103,9 @@ mod tests {
         let answer = json!({
             "version": 3, "settings": { "guardrails.probation_rounds": 4, "guardrails.notice_always": false },
             "readable": { "guardrails.probation_rounds": "40 s" },
-            "next": { "round": 9, "settings": { "guardrails.probation_rounds": 6 } },
+            "next": { "round": 9, "settings": { "guardrails.probation_rounds": 6 }, "diff": [
+                { "key": "guardrails.probation_rounds", "old": 4, "new": 6, "text": "guardrails.probation_rounds: 4 → 6" },
+            ] },
         });
         check(
             &settings_text(&decode(&answer).unwrap(), &Settings::default()),
@@ -116,7 +115,7 @@ guardrails.notice_always     false  -
 guardrails.probation_rounds  4      40 s     10
 guardrails.probation_rounds: trusted rounds of probation after a ban; the default lasts at most 6 hours
 guardrails.notice_always: emergency activations need the notice too
-from round 9 on: guardrails.probation_rounds = 6
+from round 9 on: guardrails.probation_rounds: 4 → 6
 ",
         );
     }

@@ -264,9 +264,10 @@ mod tests {
 
     fn preview(paid: usize) -> PayoutPreview {
         let share = |members: usize, points: usize| json!({ "members": members, "points": points });
-        let row = json!({ "node": KEY, "name": "home-1", "address": "account 7", "points": 20 });
+        let row = json!({ "node": KEY, "name": "home-1", "address": "account 7", "points": 20, "returned": false });
         let preview = json!({ "name": "march", "minimum": 15, "paid": share(paid, 20 * paid), "withheld": share(0, 0),
-            "without_address": share(3, 90), "below_minimum": share(1, 10), "largest_rows": vec![row; paid.min(20)] });
+            "without_address": share(3, 90), "below_minimum": share(1, 10), "largest_rows": vec![row; paid.min(20)],
+            "later": share(0, 0), "waiting_rows": [], "changed_addresses": 0, "changed_rows": [], "warnings": [] });
         decode(&preview).unwrap()
     }
 
@@ -294,7 +295,7 @@ not paid: less than 15 points  1      10
     fn a_preview_shows_changed_addresses_terms_and_warnings() {
         let row = |name: &str, previous: Option<&str>| {
             json!({ "node": KEY, "name": name, "address": "account 7", "points": 20, "amount": "5",
-                "address_change": { "previous": previous } })
+                "returned": false, "address_change": { "previous": previous } })
         };
         let rows: Vec<PayoutRowView> = decode(&json!([row("home-1", Some("account 1")), row("solo", None)])).unwrap();
         let preview = PayoutPreview {

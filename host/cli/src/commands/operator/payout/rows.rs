@@ -105,7 +105,7 @@ mod tests {
     fn a_changed_or_missing_row_is_noticed() {
         let stored = rows(&[(FIRST, 7), (SECOND, 5)]);
         let payout = PayoutView { points: 12, digest: rows_digest(&stored).to_string(), ..payout() };
-        let row = |address, points| json!({ "node": KEY, "address": address, "points": points });
+        let row = |address, points| json!({ "node": KEY, "address": address, "points": points, "returned": false });
         let read = |rows: Value| checked(&payout, decode(&rows).unwrap());
 
         assert_eq!(read(json!([row(FIRST, 7), row(SECOND, 5)])), Some(Rows { all: stored, returned: BTreeSet::new() }));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::problem::Code;
 use api::request::ActivateBody;
-use api::view::{AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyView, PolicyWarnings, StagedView, Status};
+use api::view::{AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyWarnings, StagedView, Status};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -12,10 +12,9 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
-use commands::text::{field, note, pluralize, sentences};
+use commands::text::{field, note, sentences};
 use http::Method;
 use kernel::checks::CheckMode;
-use kernel::policies::IncomingMemory;
 use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
 
@@ -158,7 +157,7 @@ impl ActivationOptions {
 
         let effect = match mode {
             Some(mode) => format!("; {mode}"),
-            None => handover_text(policy, &from),
+            None => handover_text(policy.and_then(|policy| policy.handover.as_ref())),
         };
         let summary = format!("{digest} decides the {slot} slot from round {} on{effect}", from.round);
         Ok(Activation { answer, summary, details: details.unwrap_or_default() })
@@ -187,23 +186,9 @@ fn ask_after(warnings: &[String], confirm: ConfirmOptions) -> Result<(), Failure
 }
 
 /// The memory and strikes with which a policy begins, after a semicolon; empty if there is nothing to say.
-pub fn handover_text(policy: Option<&PolicyView>, answer: &EffectiveFrom) -> String {
-    let handover = policy.and_then(|policy| policy.handover.as_ref());
-    let memory = policy.and_then(|policy| policy.incoming_memory.as_deref());
-    describe_handover(handover, memory, answer.strikes_reset).map(|text| format!("; {text}")).unwrap_or_default()
-}
-
-/// The super's summary of a handover. A super of an earlier release sends only the other two values.
-pub fn describe_handover(handover: Option<&HandoverView>, memory: Option<&str>, strikes_reset: u64) -> Option<String> {
-    if let Some(handover) = handover {
-        return handover.summary.as_ref().map(field);
-    }
-
-    let memory = memory.and_then(IncomingMemory::parse).map(|memory| memory.text().to_owned());
-    let strikes = (strikes_reset > 0).then(|| {
-        format!("strikes of {} start at 0, or as they were saved", pluralize(&strikes_reset, "node", "nodes"))
-    });
-    memory.into_iter().chain(strikes).reduce(|memory, strikes| format!("{memory}; {strikes}"))
+pub fn handover_text(handover: Option<&HandoverView>) -> String {
+    let summary = handover.and_then(|handover| handover.summary.as_ref());
+    summary.map(|text| format!("; {}", field(text))).unwrap_or_default()
 }
 
 /// What an active check does in the cluster's mode; `None` if the mode cannot be read.

@@ -137,11 +137,7 @@ impl Subject {
 
 /// The approvals of a policy that may not be staged; `None` if policies need no approval.
 pub async fn current_approvals(api: &ApiClient, slot: Slot, digest: &str) -> Result<Option<ApprovalsView>, Failure> {
-    let ApproversView { threshold, keys, .. } = match api.read("/v1/approvers").await {
-        // A super of an earlier release has no approvers.
-        Err(failure) if failure.has_code(Code::UnknownRoute) => ApproversView::default(),
-        answer => answer?,
-    };
+    let ApproversView { threshold, keys, .. } = api.read("/v1/approvers").await?;
     if threshold == 0 {
         return Ok(None);
     }

@@ -20,7 +20,7 @@ use kernel::policies::approval::{Approver, Scope};
 
 use crate::commands::operator::operators::holder_name;
 
-pub const ROUTE: &str = "/v1/approvers";
+const ROUTE: &str = "/v1/approvers";
 /// The value of `--require` that every list includes.
 const POLICIES: &str = "policies";
 

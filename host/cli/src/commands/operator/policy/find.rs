@@ -83,7 +83,7 @@ struct NameSearch<'a> {
     name: &'a str,
     /// The cluster's policies of this name.
     policies: &'a Matches,
-    /// Supers of earlier releases staged these policies on their own. No person has asked for them.
+    /// In old entries of the log, supers staged these policies on their own. No person has asked for them.
     last_resorts: BTreeSet<String>,
 }
 

@@ -77,7 +77,7 @@ impl ShadowPolicy {
                     format!(
                         "{digest} runs beside the active {slot} policy from round {from} on, without effect{}\n\
                          `pingward policy shadow {slot}` shows where its decisions differ",
-                        handover_text(policy, answer)
+                        handover_text(policy.and_then(|policy| policy.handover.as_ref()))
                     )
                 };
                 self.connection
@@ -146,7 +146,7 @@ fn members_text(shadow: &ShadowView) -> String {
         "reason",
     ]);
     for member in members {
-        // The last reason says little about a node that has recovered. Supers of earlier releases send only that.
+        // The last reason says little about a node that has recovered. If only points differ, there is no other.
         let worst = member.worst.as_ref().map(|worst| worst.text(["by the active policy", "by the shadow"]));
         columns.row([
             short(&member.node),
@@ -196,7 +196,8 @@ mod tests {
             "since_round": 9, "round": 12, "rounds": 3, "rounds_otherwise": 1, "first_difference": 11, "members_otherwise": 2,
             "active": sums(90, 0), "shadow": sums(60, 1), "fault": null, "returned": null, "late": false, "waits": false,
             "members": [{ "node": "8a88e3dd7409", "name": "follower-1", "first_difference": 11, "standing": "warned",
-                "shadow_standing": "banned", "points": 20, "shadow_points": 0, "shadow_reason": "too many misses" }],
+                "shadow_standing": "banned", "points": 20, "shadow_points": 0, "shadow_reason": "too many misses",
+                "unseen_rounds": 0 }],
         });
         assert_eq!(
             shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap())),

@@ -25,7 +25,7 @@ use kernel::replay::dry_run::FEW_ROUNDS;
 use serde_json::Value;
 
 use self::kept_config::config_for;
-use super::activate::{ActivationOptions, describe_handover};
+use super::activate::ActivationOptions;
 use super::approve::{approve_command, current_approvals, signers_line, signers_text};
 use super::readiness::Progress;
 use super::shadow::shadow_text;
@@ -174,7 +174,7 @@ impl Stage {
         let signers = signers_line(answer.approvals.as_ref());
         let changes = changes_text(&answer.diff) + &notes_text(&answer.notes);
         let differences = differences_text(self.slot, answer.differences.as_ref(), self.period.is_given());
-        let memory = memory_text(answer.handover.as_ref());
+        let memory = answer.handover.as_ref().map(memory_text).unwrap_or_default();
         format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
     }
 
@@ -278,10 +278,9 @@ fn staged_text(answer: &StagedView) -> String {
         ("digest", field(&answer.digest)),
     ];
 
-    let memory = answer.incoming_memory.as_deref();
-    if let Some(text) = describe_handover(answer.handover.as_ref(), memory, answer.strikes_reset) {
-        let label = if memory.is_some() { "memory" } else { "strikes" };
-        rows.push((label, format!("if it is activated now, {text}")));
+    if let Some(summary) = answer.handover.as_ref().and_then(|handover| handover.summary.as_ref()) {
+        let label = if answer.incoming_memory.is_some() { "memory" } else { "strikes" };
+        rows.push((label, format!("if it is activated now, {}", field(summary))));
     }
     rows.extend(answer.rehearsed.as_ref().map(|rehearsed| ("rehearsed", rehearsed.text())));
     rows.push(("ready", format!("{ready} of {supers}{others}")));
@@ -328,7 +327,7 @@ fn next_steps(answer: &StagedView, options: &str) -> String {
     format!("{approve}next: pingward policy activate {digits}{options}\n")
 }
 
-/// What differs from the active policy; empty if nothing does, or if the super is too old to say.
+/// What differs from the active policy; empty if nothing does.
 fn changes_text(diff: &[Difference]) -> String {
     if diff.is_empty() {
         String::new()
@@ -354,11 +353,7 @@ fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_give
 }
 
 /// The run begins with the memory of a past round, so its differences may not show what an activation would lose.
-fn memory_text(handover: Option<&HandoverView>) -> String {
-    let Some(handover) = handover else {
-        return "until all supers are upgraded, only staging shows which memory the policy gets\n".into();
-    };
-
+fn memory_text(handover: &HandoverView) -> String {
     let summary = handover.summary.iter().map(|text| sentences(&format!("if it is activated now, {}", field(text))));
     summary.collect::<String>() + &notes_text(&handover.notes) + &warnings_text(&handover.warnings)
 }

@@ -1,6 +1,5 @@
 //! Reads from the change log how a slot's active policy has changed. The log also knows policies that the state has dropped.
 
-use api::problem::Code;
 use api::view::{ChangeView, Changes, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -21,7 +20,7 @@ pub struct PolicySwitch {
     pub round: RoundId,
     /// Whether it is a rollback, by an operator or by the cluster.
     pub is_rollback: bool,
-    /// More about `from`. Supers of earlier releases do not send it.
+    /// More about `from`, if the super still stores that policy.
     pub replaced: Option<ReplacedPolicy>,
 }
 
@@ -49,28 +48,23 @@ pub struct Switches {
 }
 
 /// The switches of a slot. Reading ends with the page that has one for which `is_enough` holds.
-///
-/// `None` if the super is too old to filter its change log.
 pub async fn read_switches(
     api: &ApiClient,
     slot: Slot,
     is_enough: impl Fn(&PolicySwitch) -> bool,
-) -> Result<Option<Switches>, Failure> {
+) -> Result<Switches, Failure> {
     let mut switches = Vec::new();
     let mut position = String::new();
     for _ in 0..MAX_PAGES {
-        let page: Changes = match api.read(&format!("/v1/changes?topic=policies{position}")).await {
-            Err(failure) if failure.has_code(Code::BadQuery) => return Ok(None),
-            page => page?,
-        };
+        let page: Changes = api.read(&format!("/v1/changes?topic=policies{position}")).await?;
         switches.extend(page.changes.into_iter().rev().filter_map(|change| PolicySwitch::of(change, slot)));
 
         let Some(previous) = page.links.previous.filter(|_| !switches.iter().any(&is_enough)) else {
-            return Ok(Some(Switches { newest_first: switches, is_cut: false }));
+            return Ok(Switches { newest_first: switches, is_cut: false });
         };
         position = format!("&before={previous}");
     }
-    Ok(Some(Switches { newest_first: switches, is_cut: true }))
+    Ok(Switches { newest_first: switches, is_cut: true })
 }
 
 #[cfg(test)]
@@ -127,7 +121,7 @@ mod tests {
     async fn a_change_log_that_is_not_read_to_its_start_is_marked() {
         for (pages, is_cut) in [(MAX_PAGES, false), (MAX_PAGES + 1, true)] {
             let switches = read_switches(&serve_pages(pages), Slot::Ban, |_| false).await.unwrap();
-            assert_eq!(switches.unwrap().is_cut, is_cut, "{pages} pages");
+            assert_eq!(switches.is_cut, is_cut, "{pages} pages");
         }
     }
 }

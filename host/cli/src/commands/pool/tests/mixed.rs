@@ -122,10 +122,10 @@ fn a_family_keeps_only_the_members_that_passed_at_such_an_address() {
     let of = |family| Layout { family: Some(family), ..layout(FileFormat::Urls) };
     assert_eq!(lines(&of(AddressFamily::Ipv6), &mixed()), "https://b.org/\n");
     assert_eq!(omitted(&of(AddressFamily::Ipv4), &mixed(), Omission::Family), "b.org");
-    // An earlier release sends no `ip`.
-    let earlier = [entry(1, "192.0.2.1"), entry(2, "2001:db8::2"), entry(3, "a.org")];
-    assert_eq!(lines(&of(AddressFamily::Ipv4), &earlier), "http://192.0.2.1/\n");
-    assert_eq!(omitted(&of(AddressFamily::Ipv4), &earlier, Omission::HostName), "m-3");
+    // These entries have no `ip`.
+    let unresolved = [entry(1, "192.0.2.1"), entry(2, "2001:db8::2"), entry(3, "a.org")];
+    assert_eq!(lines(&of(AddressFamily::Ipv4), &unresolved), "http://192.0.2.1/\n");
+    assert_eq!(omitted(&of(AddressFamily::Ipv4), &unresolved, Omission::HostName), "m-3");
 }
 
 #[test]

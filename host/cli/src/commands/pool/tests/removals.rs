@@ -107,7 +107,7 @@ fn after_a_restore_a_removed_node_leaves_but_one_that_is_newer_than_the_backup_s
 }
 
 #[test]
-fn another_selection_cluster_or_release_removes_nothing() {
+fn another_or_a_missing_scope_removes_nothing() {
     for scope in [Some("other"), None] {
         let other = |passing: &[u8]| PoolView { scope: scope.map(Into::into), ..pool(passing, &[]) };
         let kept = (vec![1], Some(Obstacle::TooFew));

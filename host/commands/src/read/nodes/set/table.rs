@@ -85,8 +85,7 @@ async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Resul
 
     // The super does not get a row with the wrong cells, so its node would lose its labels or keep an old number.
     let lacks_row = !file.skipped.is_empty() && (body.remove_others || !set.number_labels.is_empty());
-    // A super of an earlier release only skips an unreadable number.
-    if body.dry_run && (lacks_row || skipped.has("no_number")) {
+    if body.dry_run && lacks_row {
         set = LabelsSet { refused: true, changed: 0, others: 0, changes: Vec::new(), notes: Vec::new(), ..set };
         json = json!(set);
     }

@@ -18,8 +18,7 @@ use policy::DescribeError;
 use serde_json::Value;
 
 use crate::commands::author::component::{canonical_config, create_engine, rejected};
-use crate::commands::operator::policy::status::policies_of_slot;
-use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};
+use crate::commands::operator::policy::switches::{PolicySwitch, Switches, read_switches};
 
 const DEFAULT_CONFIG: &str = "{}";
 
@@ -39,17 +38,15 @@ struct NamedConfig {
 #[derive(Debug)]
 struct KnownConfigs {
     configs: Vec<NamedConfig>,
-    /// Whether the super could describe every policy that was active.
+    /// Whether the super still stores every policy that was active.
     is_complete: bool,
 }
 
 /// The config with which the component's name was active last, or else the default config.
 pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result<String, Failure> {
     let policies: PoliciesView = api.read("/v1/policies").await?;
-    let switches = read_switches(api, slot, |_| false).await?;
-    let is_cut = switches.as_ref().is_some_and(|switches| switches.is_cut);
-    let switches = switches.map(|switches| switches.newest_first);
-    let KnownConfigs { configs, is_complete } = KnownConfigs::of(&policies, slot, switches.as_deref())?;
+    let Switches { newest_first, is_cut } = read_switches(api, slot, |_| false).await?;
+    let KnownConfigs { configs, is_complete } = KnownConfigs::of(&policies, slot, &newest_first)?;
 
     let component = component.to_vec();
     let search = tokio::task::spawn_blocking(move || find_config(configs, &component));
@@ -58,7 +55,7 @@ pub async fn config_for(api: &ApiClient, slot: Slot, component: &[u8]) -> Result
 
     if !is_complete && !found.as_ref().is_some_and(|found| found.is_active) {
         note(
-            "note: the super is too old to send the configs of all earlier policies; if this policy was active before, \
+            "note: the super no longer stores the configs of all earlier policies; if this policy was active before, \
              give its config with --policy-config",
         );
     } else if is_cut && found.is_none() {
@@ -99,29 +96,26 @@ impl NamedConfig {
 }
 
 impl KnownConfigs {
-    /// `switches` has the newest first, and is `None` if the super cannot list them.
-    fn of(policies: &PoliciesView, slot: Slot, switches: Option<&[PolicySwitch]>) -> Result<Self, Failure> {
-        let mut known = Self { configs: Vec::new(), is_complete: switches.is_some() };
+    /// `switches` has the newest first.
+    fn of(policies: &PoliciesView, slot: Slot, switches: &[PolicySwitch]) -> Result<Self, Failure> {
+        let mut known = Self { configs: Vec::new(), is_complete: true };
         if let Some(PolicyView { name: Some(name), component, config, .. }) = &policies.slots.get(slot).active {
             known.add(name, component, config, true, false)?;
         }
 
         // Only `from` is sure to have been active, because a switch can be cancelled.
-        let stored = policies_of_slot(policies, slot);
         let mut is_rolled_back = true;
-        for switch in switches.unwrap_or_default() {
+        for switch in switches {
             is_rolled_back &= switch.is_rollback;
             if switch.from == NEUTRAL {
                 continue;
             }
 
-            let in_state = stored.iter().find(|policy| policy.digest == switch.from);
-            match (&switch.replaced, in_state) {
-                (Some(ReplacedPolicy { name, component, config }), _)
-                | (None, Some(PolicyView { name: Some(name), component, config, .. })) => {
+            match &switch.replaced {
+                Some(ReplacedPolicy { name, component, config }) => {
                     known.add(name, component, config, false, is_rolled_back)?;
                 }
-                (None, _) => known.is_complete = false,
+                None => known.is_complete = false,
             }
         }
         Ok(known)
@@ -218,14 +212,14 @@ mod tests {
         PolicyView { digest, name: Some(name.into()), config: json!({ "n": number }), ..PolicyView::default() }
     }
 
-    /// A switch away from a policy, as a super of this release or of an earlier one sends it.
+    /// A switch away from a policy, which the super describes unless it no longer stores it.
     fn switch_from(name: &str, number: u32, is_described: bool) -> PolicySwitch {
         let PolicyView { digest, component, config, .. } = stored(name, number);
         let replaced = is_described.then(|| ReplacedPolicy { name: name.into(), component, config });
         PolicySwitch { from: digest, to: "any".into(), round: RoundId(1), is_rollback: false, replaced }
     }
 
-    fn known(switches: Option<&[PolicySwitch]>) -> (String, bool) {
+    fn known(switches: &[PolicySwitch]) -> (String, bool) {
         let mut policies = PoliciesView::default();
         policies.slots.ban.active = Some(stored("a", 3));
         policies.slots.ban.staged = vec![stored("b", 2), stored("never-active", 1)];
@@ -237,7 +231,7 @@ mod tests {
     #[test]
     fn a_name_has_the_config_with_which_it_was_active_last() {
         let switches = [("b", 2), ("a", 2), ("b", 1), ("c", 1)].map(|(name, number)| switch_from(name, number, true));
-        assert_eq!(known(Some(&switches)), (r#"a{"n":3}b{"n":2}c{"n":1}"#.into(), true));
+        assert_eq!(known(&switches), (r#"a{"n":3}b{"n":2}c{"n":1}"#.into(), true));
     }
 
     #[test]
@@ -246,18 +240,16 @@ mod tests {
         policies.slots.ban.active = Some(stored("a", 1));
         let rollback = PolicySwitch { is_rollback: true, ..switch_from("a", 2, true) };
 
-        let known = KnownConfigs::of(&policies, Slot::Ban, Some(std::slice::from_ref(&rollback))).unwrap().configs;
+        let known = KnownConfigs::of(&policies, Slot::Ban, std::slice::from_ref(&rollback)).unwrap().configs;
         assert_eq!((&*known[0].config, known[0].rolled_back.as_deref()), (r#"{"n":1}"#, Some(r#"{"n":2}"#)));
 
-        let known = KnownConfigs::of(&policies, Slot::Ban, Some(&[switch_from("a", 3, true), rollback])).unwrap();
+        let known = KnownConfigs::of(&policies, Slot::Ban, &[switch_from("a", 3, true), rollback]).unwrap();
         assert_eq!(known.configs[0].rolled_back, None);
     }
 
     #[test]
-    fn an_earlier_release_knows_only_the_configs_in_its_state() {
-        let switches = [switch_from("b", 2, false), switch_from("c", 1, false)];
-        assert_eq!(known(Some(&switches[..1])), (r#"a{"n":3}b{"n":2}"#.into(), true));
-        assert_eq!(known(Some(&switches)), (r#"a{"n":3}b{"n":2}"#.into(), false));
-        assert_eq!(known(None), (r#"a{"n":3}"#.into(), false));
+    fn a_policy_that_is_no_longer_stored_leaves_the_configs_incomplete() {
+        let switches = [switch_from("b", 2, true), switch_from("c", 1, false)];
+        assert_eq!(known(&switches), (r#"a{"n":3}b{"n":2}"#.into(), false));
     }
 }

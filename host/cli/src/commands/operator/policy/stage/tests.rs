@@ -50,7 +50,8 @@ fn components_have_hashes_only_if_nothing_else_tells_them_apart() {
 #[test]
 fn only_a_policy_with_memory_mentions_it() {
     assert!(!whole_text(&StagedView::default()).contains("memory"));
-    let with_memory = StagedView { incoming_memory: Some("empty".into()), ..StagedView::default() };
+    let handover = Some(HandoverView { summary: Some("its memory starts empty".into()), ..HandoverView::default() });
+    let with_memory = StagedView { incoming_memory: Some("empty".into()), handover, ..StagedView::default() };
     assert!(whole_text(&with_memory).contains("if it is activated now, its memory starts empty"));
 }
 

@@ -22,7 +22,7 @@ const STEP_PERCENT: u64 = 10;
 /// The name and the content of one part of a form.
 type Part<'a> = (&'static str, &'a [u8]);
 
-/// Stages a component that the cluster has already. `None` if it has not, or if the super is of an earlier release.
+/// Stages a component that the cluster has already. `None` if it has not.
 pub(super) async fn send_digest(
     api: &ApiClient,
     route: &str,
