@@ -152,7 +152,6 @@ fn response_times_are_described(tab: &mut Tab) {
     };
 
     assert_eq!(describe("[]"), "");
-    assert_eq!(describe("[{ state: 'up' }]"), "", "an older super sends no times");
     assert_eq!(describe("[{ state: 'down', rtt_us: null }]"), "Response timesNo time was measured in these rounds.");
     assert_eq!(
         describe("[{ state: 'up', rtt_us: 1500 }]"),

@@ -20,13 +20,12 @@ const CAUSES = {
 
 /** The notices about the alerts of all supers that have a wanted code, and about the supers whose alerts are missing. */
 export function alertNotices(status, isWanted) {
-  // Behind a balancer, a super of an earlier release may answer.
-  const { alerts, omitted = 0, unheard = [], own_view_only } = status.cluster_alerts ?? status;
+  const { alerts, omitted, unheard, own_view_only } = status.cluster_alerts;
   const isForgery = ({ code }) => code === "forged_command";
   // A dishonest super matters more than anything else on the page.
   const wanted = alerts.filter(({ code }) => isWanted(code)).toSorted((a, b) => isForgery(b) - isForgery(a));
   const notices = wanted.map(({ code, summary, hint, supers }) => {
-    const title = supers && status.voters > 1 ? `On ${supers.join(", ")}: ${summary}` : capitalize(summary);
+    const title = status.voters > 1 ? `On ${supers.join(", ")}: ${summary}` : capitalize(summary);
     return code === "time_jumped"
       ? html`<${Notice} key=${code} tone="warn" title=${title} hint=${hint}>${actionButton(confirmTime)}<//>`
       : html`<${Notice} tone="bad" title=${title} hint=${hint} />`;

@@ -96,8 +96,7 @@ function describeMark(mark, rounds) {
 }
 
 export function ResponseTimes({ rounds = [] }) {
-  // An older super sends no times, which does not mean that it measured none.
-  if (!rounds.some((round) => "rtt_us" in round)) return null;
+  if (rounds.length === 0) return null;
 
   const lines = LINES.filter(({ value }) => rounds.some((round) => value(round) !== null));
   if (lines.length === 0) return html`<${Card} title="Response times">${empty("No time was measured in these rounds.")}<//>`;

@@ -44,8 +44,7 @@ const superLink = ({ super_url: url }, screen, text) =>
 async function readRounds(path) {
   const reported = [];
   for await (const { data } of readEvents(await request(path))) if (data.round) reported.push(data);
-  // Supers of older releases send no state.
-  const byRound = new Map(reported.map((event) => [event.round, { ...event, state: event.state ?? event.presence ?? "unknown" }]));
+  const byRound = new Map(reported.map((event) => [event.round, { ...event, state: event.state ?? "unknown" }]));
   const last = reported.at(-1)?.round ?? 0;
   const numbers = Array.from({ length: ROUNDS }, (_, at) => last - ROUNDS + 1 + at);
   return numbers.filter((round) => round >= reported[0]?.round).map((round) => byRound.get(round) ?? { round, state: "unknown" });
@@ -96,9 +95,6 @@ function Problems({ status }) {
     storageNotice(status),
   ].filter(Boolean);
   if (notices.length > 0) return notices;
-  if (standing && !state) {
-    return html`<${Notice} tone="info" title="Your node is connected" hint="Its super runs an older release, which reports no state." />`;
-  }
   return state
     ? html`<${Notice} tone="good" title="Your node is doing well" />`
     : html`<${Notice} tone="info" title="Your node is connected, and waits for its first round" />`;

@@ -85,8 +85,8 @@ export default function Nodes({ status, query }) {
   // A visitor who selects a label, such as a country, looks for a node that works.
   const { q = "", owner = "", sort = query.label ? "state" : "-state" } = query;
   const role = query.role === "follower" ? "" : (query.role ?? "");
-  // Only members have a state. Older links name this filter `condition`.
-  const state = role ? "" : (query.state ?? query.condition ?? "");
+  // Only members have a state.
+  const state = role ? "" : (query.state ?? "");
   const who = useStore(session);
   const hasChecks = Boolean(status.service_checks);
   const list = useNodeList(owner);
@@ -105,7 +105,7 @@ export default function Nodes({ status, query }) {
     ${
       !role &&
       html`<${Select} label="Filter by state" value=${state} options=${STATE_OPTIONS}
-      onChange=${(state) => setQuery({ state, condition: "", class: "" })} />`
+      onChange=${(state) => setQuery({ state, class: "" })} />`
     }
     ${(who.role || query.standing) && html`<${Filter} name="standing" value=${query.standing} words=${STANDINGS} />`}
     ${pool.data && html`<${ClassFilter} pool=${pool.data} value=${query.class} />`}
