@@ -11,15 +11,16 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::base::limits::CHUNK_BYTES;
+use crate::members::list::sync::SyncPlan;
 use crate::members::owner::{OwnerAction, OwnerRequest};
 use crate::points::payout::PayoutRequest;
 use crate::policies::calls::DecisionInputs;
 use crate::policies::interface::{Description, Policy, Slot};
 use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
 use crate::{
-    Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
-    LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle, Stage, StartTerm,
-    State, Super, Term, Transfer, UpdateSupers,
+    Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, Feature, FeatureLevel, Genesis, Ip,
+    Join, LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle, Stage,
+    StartTerm, State, Super, Term, Transfer, UpdateSupers,
 };
 
 mod native_policy;
@@ -48,7 +49,7 @@ pub fn start_term(term: u64, leader: NodeId, now_ms: u64) -> Command {
     Command::StartTerm(StartTerm { term: Term(term), leader, now_ms })
 }
 
-/// For tests of earlier levels. Product code names a [`Feature`](crate::Feature) instead.
+/// For tests of earlier levels. Product code names a [`Feature`] instead.
 impl FeatureLevel {
     pub const ONE: Self = Self(1);
     pub const TWO: Self = Self(2);
@@ -77,6 +78,14 @@ pub fn decision(operation: Operation, reason: &str, now_ms: u64) -> Operate {
 /// The close of a payer whose books agree with `state`.
 pub fn close_payout(state: &State, name: &str, minimum: u64) -> Operation {
     state.assume_same_books(PayoutRequest::new(name, minimum)).into_operation()
+}
+
+/// The operations of a sync, as a log of the state's feature level has them. Below level 8, there can be several.
+pub fn sync_operations(state: &State, plan: &SyncPlan) -> Vec<Operation> {
+    if state.has(Feature::AtomicPlans) {
+        return state.sync_operation(plan).into_iter().collect();
+    }
+    plan.parts().into_iter().map(|part| Operation::ChangeList(Box::new(part))).collect()
 }
 
 /// A [`decision`] as a command.

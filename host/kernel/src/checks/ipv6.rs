@@ -10,7 +10,7 @@ use crate::base::limits::REPORT_ADDRESSES;
 use crate::round::{Bits, Indexed};
 
 /// Has a bit for each member, and an address only if the cluster lacks it, so that the history stays small.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Ipv6Results {
     #[n(0)]
     pub(super) passed: Bits,

@@ -5,7 +5,6 @@ use alloc::string::{String, ToString};
 
 use minicbor::{Decode, Encode};
 
-use crate::Feature;
 use crate::policies::interface::presence;
 use crate::round::Presence;
 
@@ -142,7 +141,7 @@ impl From<Verdict> for CheckResult {
 }
 
 macro_rules! host_reasons {
-    ($($code:literal $case:ident $outcome:ident $name:literal [$feature:ident $(else $earlier:ident)?] $text:literal;)*) => {
+    ($($code:literal $case:ident $outcome:ident $name:literal $text:literal;)*) => {
         /// Why the host ended a check without the component's verdict. The codes are stored, and lie above those of
         /// components.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,55 +169,47 @@ macro_rules! host_reasons {
             const fn template(self) -> &'static str {
                 match self { $(Self::$case => $text,)* }
             }
-
-            /// The feature that introduced the reason, and the reason that supers report without that feature. `None` if
-            /// they report it at every level.
-            pub(crate) const fn substitute(self) -> Option<(Feature, Self)> {
-                match self { $(Self::$case => host_reasons!(@substitute $feature $($earlier)?),)* }
-            }
         }
     };
-    (@substitute Checks) => { None };
-    (@substitute $feature:ident $earlier:ident) => { Some((Feature::$feature, Self::$earlier)) };
 }
 
-// A new reason needs a feature that no release has, and after `else` the reason that stands for it at earlier levels.
+// A super of the previous release takes a new reason for the component's, so report one only from a new feature level on.
 // Visitors read these texts, so they name no config key. `doctor` and the alerts give that advice.
 host_reasons! {
-    2001 NoService Failed "no_service" [Checks] "the node declares no service";
-    2002 PortNotAllowed Failed "port_not_allowed" [Checks] "the super does not check port {number}; use another, or ask the operator";
-    2003 EndpointTaken Failed "endpoint_taken" [Checks] "another node has the same address and port";
-    2004 Refused Failed "refused" [Checks] "connection refused on port {number}";
-    2005 Unreachable Failed "unreachable" [Checks] "the address is unreachable";
-    2006 Timeout Failed "timeout" [Checks] "no complete reply within {micros}";
-    2007 Closed Failed "closed" [Checks] "the connection ended before the reply was complete";
-    2008 Tls Failed "tls" [Checks] "the TLS handshake failed; the check needs TLS on this port";
-    2009 CertificateExpired Failed "certificate_expired" [Checks] "the certificate has expired, or is not valid yet";
-    2010 CertificateName Failed "certificate_name" [Checks] "the certificate is for another name";
-    2011 CertificateUntrusted Failed "certificate_untrusted" [Checks] "the certificate is not from a trusted authority, or its chain is incomplete";
-    2012 NotHttp Failed "not_http" [Checks] "the reply is not valid HTTP/1.1";
-    2013 HeadersTooLong Failed "headers_too_long" [DetailedCheckReasons else NotHttp] "the reply has more than 256 headers or 16 KiB of them; send fewer or shorter ones";
-    2014 NoSuchName Failed "no_such_name" [DetailedCheckReasons else Unresolved] "the name does not exist in the DNS; restore its record";
-    2015 TlsUnsupported Failed "tls_unsupported" [DetailedCheckReasons else Tls] "the server accepts none of the offered TLS settings; enable TLS 1.3, or 1.2 with ECDHE and AES-GCM, with X25519, P-256 or P-384 for the key exchange";
-    2016 CertificateAlgorithm Failed "certificate_algorithm" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is signed with an unsupported algorithm, such as SHA-1; use RSA or ECDSA with SHA-256";
-    2017 CertificatePurpose Failed "certificate_purpose" [DetailedCheckReasons else CertificateUntrusted] "the certificate is not for a server; issue one with CA:FALSE and the usage serverAuth";
-    2018 CertificateNoNames Failed "certificate_no_names" [DetailedCheckReasons else CertificateUntrusted] "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
-    2019 CertificateInvalid Failed "certificate_invalid" [DetailedCheckReasons else CertificateUntrusted] "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
-    2020 CertificateSignature Failed "certificate_signature" [DetailedCheckReasons else CertificateUntrusted] "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
-    2021 NoAddress Failed "no_address" [NoAddressReason else Unresolved] "the DNS gives no usable address for the name; check its records and its name servers";
-    2022 HandshakeClosed Failed "handshake_closed" [HandshakeClosedReason else Closed] "the connection closed during the TLS handshake";
-    2101 AddressNotAllowed Unknown "address_not_allowed" [Checks] "the address is private or special, and the super may not check it";
-    2102 NoRoute Unknown "no_route" [Checks] "the checking machine has no route to the address";
-    2103 Unresolved Unknown "unresolved" [Checks] "the checking machine cannot resolve the name";
-    2104 Busy Unknown "busy" [Checks] "the checking machine was overloaded or delayed";
-    2105 Fault Unknown "fault" [Checks] "the check component failed";
-    2106 NotPrepared Unknown "not_prepared" [Checks] "the super has not compiled the check component";
-    2107 WrongClock Unknown "wrong_clock" [Checks] "the super's clock differs from the cluster's time";
-    2108 NoAuthorities Unknown "no_authorities" [Checks] "the checking machine has no certificate authorities";
-    2109 Replaced Unknown "replaced" [Checks] "the check component was replaced during the round";
-    2120 Inconclusive Unknown "inconclusive" [Checks] "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
-    2121 TimeJumped Unknown "time_jumped" [Checks] "the service passes by the time without an unconfirmed jump of the supers' clocks";
-    2122 NoSecret Unknown "no_secret" [CheckSecrets else NotPrepared] "the check needs a secret, and the super has none";
+    2001 NoService Failed "no_service" "the node declares no service";
+    2002 PortNotAllowed Failed "port_not_allowed" "the super does not check port {number}; use another, or ask the operator";
+    2003 EndpointTaken Failed "endpoint_taken" "another node has the same address and port";
+    2004 Refused Failed "refused" "connection refused on port {number}";
+    2005 Unreachable Failed "unreachable" "the address is unreachable";
+    2006 Timeout Failed "timeout" "no complete reply within {micros}";
+    2007 Closed Failed "closed" "the connection ended before the reply was complete";
+    2008 Tls Failed "tls" "the TLS handshake failed; the check needs TLS on this port";
+    2009 CertificateExpired Failed "certificate_expired" "the certificate has expired, or is not valid yet";
+    2010 CertificateName Failed "certificate_name" "the certificate is for another name";
+    2011 CertificateUntrusted Failed "certificate_untrusted" "the certificate is not from a trusted authority, or its chain is incomplete";
+    2012 NotHttp Failed "not_http" "the reply is not valid HTTP/1.1";
+    2013 HeadersTooLong Failed "headers_too_long" "the reply has more than 256 headers or 16 KiB of them; send fewer or shorter ones";
+    2014 NoSuchName Failed "no_such_name" "the name does not exist in the DNS; restore its record";
+    2015 TlsUnsupported Failed "tls_unsupported" "the server accepts none of the offered TLS settings; enable TLS 1.3, or 1.2 with ECDHE and AES-GCM, with X25519, P-256 or P-384 for the key exchange";
+    2016 CertificateAlgorithm Failed "certificate_algorithm" "the certificate or its chain is signed with an unsupported algorithm, such as SHA-1; use RSA or ECDSA with SHA-256";
+    2017 CertificatePurpose Failed "certificate_purpose" "the certificate is not for a server; issue one with CA:FALSE and the usage serverAuth";
+    2018 CertificateNoNames Failed "certificate_no_names" "the certificate has no subjectAltName, and a common name does not count; issue one that has it";
+    2019 CertificateInvalid Failed "certificate_invalid" "the certificate or its chain is malformed, has an unknown critical extension, or breaks a constraint of its authority; issue a new one";
+    2020 CertificateSignature Failed "certificate_signature" "a signature is wrong: an RSA key has fewer than 2048 bits, or the issuer only has the name of a trusted authority; issue a new certificate";
+    2021 NoAddress Failed "no_address" "the DNS gives no usable address for the name; check its records and its name servers";
+    2022 HandshakeClosed Failed "handshake_closed" "the connection closed during the TLS handshake";
+    2101 AddressNotAllowed Unknown "address_not_allowed" "the address is private or special, and the super may not check it";
+    2102 NoRoute Unknown "no_route" "the checking machine has no route to the address";
+    2103 Unresolved Unknown "unresolved" "the checking machine cannot resolve the name";
+    2104 Busy Unknown "busy" "the checking machine was overloaded or delayed";
+    2105 Fault Unknown "fault" "the check component failed";
+    2106 NotPrepared Unknown "not_prepared" "the super has not compiled the check component";
+    2107 WrongClock Unknown "wrong_clock" "the super's clock differs from the cluster's time";
+    2108 NoAuthorities Unknown "no_authorities" "the checking machine has no certificate authorities";
+    2109 Replaced Unknown "replaced" "the check component was replaced during the round";
+    2120 Inconclusive Unknown "inconclusive" "the replies of several services in a row permitted no judgement; the super's network may be slow, or its clock wrong";
+    2121 TimeJumped Unknown "time_jumped" "the service passes by the time without an unconfirmed jump of the supers' clocks";
+    2122 NoSecret Unknown "no_secret" "the check needs a secret, and the super has none";
 }
 
 impl HostReason {

@@ -312,14 +312,6 @@ impl Endpoint {
         Ok(endpoint)
     }
 
-    /// The endpoint as all supers of a feature level store it.
-    pub fn at_level(mut self, level: FeatureLevel) -> Self {
-        if !level.has(Feature::EndpointSpelling) {
-            self.service.spelling = None;
-        }
-        self
-    }
-
     /// Whether both differ at most in their [`Spelling`] and their escapes.
     pub fn is_same_service(&self, other: &Self) -> bool {
         self.key() == other.key()

@@ -187,7 +187,7 @@ impl State {
 
     /// The members that the leader checks without a request, in order of key.
     pub fn due_spot_checks(&self) -> impl Iterator<Item = NodeId> {
-        let is_on = self.has(Feature::SpotChecks) && self.running_check().is_some();
+        let is_on = self.running_check().is_some();
         let members = self.members.iter().take_while(move |_| is_on);
         members.filter(|(_, member)| self.needs_spot_check(member)).map(|(node, _)| *node)
     }

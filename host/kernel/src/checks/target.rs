@@ -17,7 +17,7 @@ use super::walk::Controls;
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::members::{Absence, Member};
 use crate::round::Indexed;
-use crate::{Feature, FeatureLevel, Ip, NodeId, Seat, State};
+use crate::{FeatureLevel, Ip, NodeId, Seat, State};
 
 /// The endpoint of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,11 +34,10 @@ pub struct Targets {
     services: Vec<Option<KnownService>>,
     /// The position of the member to which each address and port belongs.
     holders: BTreeMap<(Host, u16), usize>,
-    /// The address that was tried for each position; `None` below feature level 6, where reports have no addresses.
-    tried: Option<Vec<Option<Ip>>>,
-    /// `None` below feature level 8.
-    ipv6: Option<Ipv6Results>,
-    /// `None` outside of rounds, and below feature level 13.
+    /// The address that was tried for each position.
+    tried: Vec<Option<Ip>>,
+    ipv6: Ipv6Results,
+    /// `None` outside of rounds.
     certificates: Option<CertificateChanges>,
     pub(super) controls: Controls,
 }
@@ -50,7 +49,7 @@ struct KnownService {
     is_in_pool: bool,
     /// Whether it is a listed member, which every super checks.
     is_listed: bool,
-    /// For a name: the address that the cluster has for it, if any. `None` for an address, and below feature level 7.
+    /// For a name: the address that the cluster has for it, if any. `None` for an address.
     resolved: Option<Option<Ip>>,
     resolved_ipv6: Option<Ip>,
 }
@@ -64,7 +63,7 @@ impl Targets {
                 && let Some(endpoint) = member.profile.endpoint()
             {
                 claims.push((rank(member), position));
-                let publishes_address = matches!(endpoint.host, Host::Name(_)) && state.has(Feature::ResolvedAddresses);
+                let publishes_address = matches!(endpoint.host, Host::Name(_));
                 services.push(Some(KnownService {
                     resolved: member.profile.service.as_ref().map(|data| data.resolved).filter(|_| publishes_address),
                     resolved_ipv6: member.profile.service.as_ref().and_then(|data| data.resolved_ipv6),
@@ -86,17 +85,15 @@ impl Targets {
             }
         }
 
-        let tried = if state.has(Feature::TriedAddresses) { Some(alloc::vec![None; queue.len()]) } else { None };
-        let ipv6 = if state.has(Feature::Ipv6Results) { Some(Ipv6Results::new(queue.len())) } else { None };
+        let tried = alloc::vec![None; queue.len()];
+        let ipv6 = Ipv6Results::new(queue.len());
         Self { services, holders, tried, ipv6, certificates: None, controls: Controls::of(state, queue) }
     }
 
     /// Lets the super on this seat report the certificates that will soon expire.
     #[must_use]
     pub fn with_certificates(mut self, state: &State, queue: &[NodeId], seat: Seat) -> Self {
-        if state.has(Feature::CertificateWarnings) {
-            self.certificates = Some(CertificateChanges::new(state, queue, seat));
-        }
+        self.certificates = Some(CertificateChanges::new(state, queue, seat));
         self
     }
 
@@ -109,7 +106,7 @@ impl Targets {
     }
 
     pub(super) fn note_tried(&mut self, position: usize, ip: Ip) {
-        if let Some(tried) = self.tried.as_mut().and_then(|tried| tried.get_mut(position)) {
+        if let Some(tried) = self.tried.get_mut(position) {
             *tried = Some(ip);
         }
     }
@@ -117,10 +114,8 @@ impl Targets {
     /// Notes the addresses and the certificates of a check.
     pub(super) fn note_conclusion(&mut self, position: usize, conclusion: &Conclusion) {
         let Some(Some(service)) = self.services.get(position) else { return };
-        if let Host::Name(_) = service.endpoint.host
-            && let Some(ipv6) = &mut self.ipv6
-        {
-            ipv6.add(position, conclusion, service.resolved_ipv6);
+        if let Host::Name(_) = service.endpoint.host {
+            self.ipv6.add(position, conclusion, service.resolved_ipv6);
         }
         if let Some(certificates) = &mut self.certificates {
             certificates.add(position, conclusion);
@@ -134,7 +129,7 @@ impl Targets {
 
     /// `None` if there is nothing to report.
     pub(super) fn ipv6_results(&self) -> Option<Ipv6Results> {
-        self.ipv6.clone().filter(|ipv6| !ipv6.is_empty())
+        if self.ipv6.is_empty() { None } else { Some(self.ipv6.clone()) }
     }
 
     /// The addresses for these results. If there are too many, those come first that bring a member into the pool.
@@ -156,7 +151,7 @@ impl Targets {
         };
 
         let mut found = Vec::new();
-        for (at, tried) in self.tried.as_deref()?.iter().enumerate() {
+        for (at, tried) in self.tried.iter().enumerate() {
             if let Some(ip) = *tried
                 && let Some(priority) = priority(at, ip)
             {

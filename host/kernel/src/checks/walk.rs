@@ -39,7 +39,7 @@ use crate::base::random::mix;
 use crate::policies::interface::{Fault, Slot};
 use crate::round::link::{AttemptId, Doubts};
 use crate::round::{OpenRound, draw};
-use crate::{Digest, Feature, FeatureLevel, NodeId, RoundId, State, legacy};
+use crate::{Digest, NodeId, RoundId, State};
 
 /// Most exchanges of one super at a time. Further checks are void. Each needs a socket, and memory for its reply.
 pub const CONCURRENT_CHECKS: usize = 2_048;
@@ -66,8 +66,6 @@ pub struct CheckPlan {
     pub interval_us: u64,
     /// The time limit of one exchange, µs.
     pub timeout_us: u64,
-    /// The cluster's feature level. Supers of a lower one would take newer reasons of the host for the component's.
-    pub level: FeatureLevel,
 }
 
 impl State {
@@ -97,14 +95,12 @@ impl State {
             transport: row.description.transport?,
             interval_us: interval_ms.saturating_mul(1_000),
             timeout_us: settings.check_timeout_ms().min(interval_ms / 2).saturating_mul(1_000),
-            level: meta.level,
         })
     }
 
     /// The offsets from the cluster's time by which a failed reply may pass, ms. Empty unless that time is in doubt.
     pub fn check_offsets_ms(&self) -> Vec<i64> {
-        let offsets_ms = self.meta.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0);
-        if self.has(Feature::CheckClockOffsets) { offsets_ms.collect() } else { Vec::new() }
+        self.meta.possible_offsets_ms().filter(|offset_ms| *offset_ms != 0).collect()
     }
 }
 
@@ -375,9 +371,8 @@ impl CheckWalk {
         self.store(position, result, false);
     }
 
-    fn store(&mut self, position: u32, mut result: CheckResult, is_ipv6_silent: bool) {
+    fn store(&mut self, position: u32, result: CheckResult, is_ipv6_silent: bool) {
         let Some(began_us) = self.take_began_us(position) else { return };
-        result.verdict = result.verdict.at_level(self.plan.level);
 
         let period_us = began_us..began_us.saturating_add(result.duration_us.into());
         if result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0 {
@@ -432,9 +427,6 @@ impl CheckWalk {
             |position: u32| self.checks.columns.outcomes.get(position as usize) == Some(&CheckOutcome::Failed.code());
         let (unconfirmed, doubts) = self.targets.controls.doubted(has_failed);
         self.checks.unconfirmed = unconfirmed;
-        if !self.plan.level.has(Feature::Blame) {
-            self.checks.unconfirmed = legacy::results::unconfirmed_failures(&self.checks.columns);
-        }
         (self.checks, doubts)
     }
 

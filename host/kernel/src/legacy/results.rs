@@ -1,12 +1,10 @@
 //! The results of checks at feature levels 5 and 6.
 
-use alloc::vec::Vec;
-
 use super::presence::EXCUSED_ROUNDS;
-use crate::checks::report::{CheckColumns, CheckReport};
-use crate::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
+use crate::checks::report::CheckReport;
+use crate::checks::result::{CheckOutcome, CheckResult, HostReason};
 use crate::checks::service::ServiceData;
-use crate::{Effects, Feature, FeatureLevel, RoundRecord, State};
+use crate::{Effects, Feature, RoundRecord, State};
 
 /// One super without a result outweighed the failures at all others.
 pub(crate) fn merge_outcomes(outcomes: impl Iterator<Item = CheckOutcome>) -> CheckOutcome {
@@ -16,23 +14,6 @@ pub(crate) fn merge_outcomes(outcomes: impl Iterator<Item = CheckOutcome>) -> Ch
         CheckOutcome::Passed => 2,
     };
     outcomes.max_by_key(priority).unwrap_or_default()
-}
-
-/// The failures that a super reports as unconfirmed: those of all exchanges, so that each has two excused rounds.
-pub(crate) fn unconfirmed_failures(columns: &CheckColumns) -> Vec<u32> {
-    let has_failed = |result: CheckResult| result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0;
-    (0..columns.outcomes.len()).filter(|at| columns.get(*at).is_some_and(has_failed)).map(|at| at as u32).collect()
-}
-
-impl Verdict {
-    /// The verdict with a reason that all supers of a feature level know. They would take a newer one for the
-    /// component's, and merge differently.
-    pub(crate) fn at_level(self, level: FeatureLevel) -> Self {
-        match HostReason::from_code(self.reason).and_then(HostReason::substitute) {
-            Some((feature, earlier)) if !level.has(feature) => Self::from(earlier).at_level(level),
-            Some(_) | None => self,
-        }
-    }
 }
 
 impl CheckReport {
@@ -97,38 +78,6 @@ impl State {
                 member.profile.without_service_since = None;
                 member.profile.change_service(settled, |_, data| (data.has_passed, data.legacy_failure) = (None, None));
                 effects.store_profile(*node, member);
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_reason_keeps_its_level_and_its_substitute() {
-        for reason in HostReason::ALL {
-            let (first_level, substitute) = match reason.code() {
-                code @ (2001..=2012 | 2101..=2109 | 2120 | 2121) => (5, code),
-                2013 => (6, 2012),
-                2014 => (6, 2103),
-                2015 => (6, 2008),
-                2016..=2020 => (6, 2011),
-                2021 => (8, 2103),
-                2022 => (12, 2007),
-                2122 => (8, 2106),
-                code => panic!("add the reason {code} here, with a level that no release has"),
-            };
-            assert_eq!(HostReason::from_code(reason.code()), Some(*reason), "two reasons have the same code");
-
-            for level in 5..=FeatureLevel::NEWEST.0 {
-                let expected = if level < first_level { substitute } else { reason.code() };
-                assert_eq!(
-                    Verdict::from(*reason).at_level(FeatureLevel(level)).reason,
-                    expected,
-                    "{reason:?} at {level}"
-                );
             }
         }
     }

@@ -3,19 +3,14 @@
 use alloc::vec::Vec;
 
 use crate::base::limits::SMALL_COMPONENT_BYTES;
-use crate::{Digest, Effects, Feature, RowWrite, State};
+use crate::{Digest, Effects, RowWrite, State};
 
 /// Bytes in a row of a large upload. With its key, such a row fits into 256 KiB of a file.
 const ROW_BYTES: usize = 255 << 10;
 
-/// Whether a component of this size needs [`Feature::LargeComponents`].
+/// Whether a component of this size needs [`LargeComponents`](crate::Feature::LargeComponents).
 pub const fn is_large(size: usize) -> bool {
     size > SMALL_COMPONENT_BYTES
-}
-
-/// The feature that a node must know to receive a component of this size.
-pub const fn feature_for_size(size: usize) -> Feature {
-    if is_large(size) { Feature::LargeComponents } else { Feature::Original }
 }
 
 /// A small upload has one row, as every release expects. For a large one, each piece would then copy megabytes.

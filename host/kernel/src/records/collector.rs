@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::attempts::{LostAttempts, RenewAttempt};
 use super::disagreement::{ReportedCodes, disputed_records};
 use super::order::Batch;
-use crate::{Feature, NodeId, State};
+use crate::{NodeId, State};
 
 /// The validators with a stream to this super, each with the attempts from which it abstains.
 pub type Attached<'a> = BTreeMap<NodeId, &'a LostAttempts>;
@@ -164,7 +164,7 @@ impl Collectors {
 
     /// Notes the codes for which a collector got no quorum. Ignores those that do not fit an open attempt.
     pub fn report_codes(&mut self, state: &State, validator: NodeId, batch: u64, attempt: u32, mut codes: Vec<u16>) {
-        if !state.has(Feature::DisputedRecords) || state.validators.get(&validator).is_none() {
+        if state.validators.get(&validator).is_none() {
             return;
         }
         let Some(progress) = self.open.get_mut(&batch).filter(|progress| progress.attempt == attempt) else { return };
@@ -187,7 +187,7 @@ fn needs_renewal(state: &State, batch: &Batch, attached: &Attached<'_>, timeouts
     let signing = attached.values().filter(|lost| !lost.contains(batch)).count();
     let waiting = attached.values().filter(|lost| lost.ends_with(batch)).count();
     let would_help = waiting > 0 && signing + waiting >= state.quorum();
-    state.has(Feature::AttemptRenewal) && would_help && (signing < state.quorum() || timeouts > 0)
+    would_help && (signing < state.quorum() || timeouts > 0)
 }
 
 /// Returns the collector of a batch. Batch number and timeouts determine an index in the set, and the first available

@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use super::{Bits, Indexed, OpenRound};
 use crate::base::cbor::{Codec as _, impl_codec};
 use crate::checks::report::PartialChecks;
-use crate::{Digest, Feature, FeatureLevel, NodeId, Seat, Signature};
+use crate::{Digest, FeatureLevel, NodeId, Seat, Signature};
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
 /// the queue after the settlement of `base`.
@@ -80,17 +80,14 @@ pub struct PartialReport {
     pub checks: Option<PartialChecks>,
 }
 
-/// Distance between the [`rtt_code`]s that supers report from feature level 5 on. That leaves 32 steps for each doubling
-/// of the time, and steps of 64 µs below 4 ms.
+/// Distance between the [`rtt_code`]s that supers report. That leaves 32 steps for each doubling of the time,
+/// and steps of 64 µs below 4 ms.
 const CODE_STEP: u16 = 64;
 
 impl PartialReport {
     /// Rounds round trips and durations of checks, by at most 1.6 % above 2 ms. Finer differences are only jitter, and
-    /// history would store them for every member. Does nothing below feature level 5.
-    pub fn coarsen_times(&mut self, level: FeatureLevel) {
-        if !level.has(Feature::CoarseTimes) {
-            return;
-        }
+    /// history would store them for every member.
+    pub fn coarsen_times(&mut self) {
         let durations = self.checks.iter_mut().flat_map(|checks| &mut checks.columns.durations);
         for code in self.rtt.iter_mut().chain(durations).filter(|code| **code != 0) {
             *code = (code.saturating_add(CODE_STEP / 2) / CODE_STEP).max(1) * CODE_STEP;
@@ -151,14 +148,12 @@ mod tests {
     use crate::round::fixture::partial_from;
 
     #[test]
-    fn times_are_coarse_only_from_level_5_on() {
+    fn coarse_times_keep_their_order_and_stay_close() {
         let times_us = (1..20_000).chain((20_000..2_000_000_000).step_by(999_983));
-        let exact = PartialReport { rtt: times_us.clone().map(rtt_code).chain([0]).collect(), ..partial_from(0, "s") };
-        let mut partial = exact.clone();
-        partial.coarsen_times(FeatureLevel::FOUR);
-        assert_eq!(partial, exact);
+        let rtt = times_us.clone().map(rtt_code).chain([0]).collect();
+        let mut partial = PartialReport { rtt, ..partial_from(0, "s") };
 
-        partial.coarsen_times(FeatureLevel::FIVE);
+        partial.coarsen_times();
         assert_eq!(partial.rtt.pop(), Some(0), "no round trip");
         assert!(partial.rtt.is_sorted() && partial.rtt.iter().all(|code| *code != 0 && code % CODE_STEP == 0));
         for (us, code) in times_us.zip(partial.rtt).skip(31) {

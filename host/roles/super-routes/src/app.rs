@@ -90,16 +90,12 @@ impl App {
 
     /// Fails unless all supers know a feature. An older one could not apply the log entry.
     pub(crate) async fn require(&self, feature: Feature) -> Result<(), Problem> {
-        if self.has(feature).await? { Ok(()) } else { Err(Problem::of(Code::Unsupported)) }
-    }
-
-    /// Whether all supers know a feature.
-    pub(crate) async fn has(&self, feature: Feature) -> Result<bool, Problem> {
         let has_feature = move |state: &State| state.has(feature);
         // A feature level never falls, so an old state can confirm it.
-        Ok(feature == Feature::Original
-            || self.peek(has_feature).await?
-            || self.read(self.await_linearizable().await?, has_feature).await?.body)
+        if self.peek(has_feature).await? || self.read(self.await_linearizable().await?, has_feature).await?.body {
+            return Ok(());
+        }
+        Err(Problem::of(Code::Unsupported))
     }
 
     /// Asks the state whether a request can be answered without the log. `None` means that it must be proposed.

@@ -437,7 +437,6 @@ impl Health {
             payout_hold: hold::alert(state),
             has_answering_follower: state.members.values().any(|member| !member.is_listed() && member.has_answered()),
             silent_followers: SilentFollowers::of(state),
-            level: state.meta.level,
             has_lost_history: state.has_lost_history(),
             unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
             held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),

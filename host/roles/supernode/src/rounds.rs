@@ -11,6 +11,5 @@ pub mod load_watch;
 pub mod main_loop;
 mod observing;
 pub mod peers;
-mod services;
 mod super_messages;
 mod unprepared;

@@ -87,8 +87,6 @@ pub struct Admitted {
     pub config_digest: Digest,
     /// The result of the policy's `describe`.
     pub description: Description,
-    /// Whether the component imports WASI, which releases before 0.10.0 refuse.
-    pub imports_wasi: bool,
 }
 
 /// Runs the checklist. `config` is canonical JSON. The engine's options determine whether a separate process compiles
@@ -116,7 +114,6 @@ pub fn admit_for_cluster(
     let component = check_contract(engine, slot, bytes)?;
     check_resources(&component, limits)?;
     let program = check_start(engine, slot, &component, limits, answers)?;
-    let imports_wasi = program.imports_wasi();
     let description = check_config(&program, config, limits)?;
     check_description(slot, &description, limits)?;
     let policy = PreparedPolicy::new(Arc::new(program), description.clone(), *limits);
@@ -126,7 +123,7 @@ pub fn admit_for_cluster(
     let component = Digest::of(bytes);
     let config_digest = Digest::of(config.as_bytes());
     let digest = Digest::of_policy(component, config_digest);
-    Ok(Admitted { policy, digest, component, config_digest, description, imports_wasi })
+    Ok(Admitted { policy, digest, component, config_digest, description })
 }
 
 /// Compiles a policy that passed [`admit`] before. Skips the self-test and the checks against the cluster's limits: an

@@ -109,10 +109,6 @@ impl Program {
         Ok(Self { engine: engine.clone(), current: worlds.len() - 1, worlds: worlds.into() })
     }
 
-    pub(crate) fn imports_wasi(&self) -> bool {
-        self.worlds.len() > 1
-    }
-
     /// Gives it those of `answers` that it has a use for.
     pub(crate) fn with_wasi_answers(&self, answers: WasiAnswers) -> Self {
         let current = self.worlds.iter().skip(1).filter(|(linked, _)| *linked <= answers).count();

@@ -38,9 +38,9 @@ impl Cluster {
             self.listed.push(ListedMirror { name, node });
         }
 
-        let read = self.read(|state| state.plan_sync(LIST, prepare(&rows)).map(|plan| state.sync_operations(&plan)));
-        let operations = read.ok_or_else(|| self.no_super_runs())?;
-        for operation in operations.map_err(|rejection| cannot_set_up(&Problem::from(rejection).detail))? {
+        let read = self.read(|state| state.plan_sync(LIST, prepare(&rows)).map(|plan| state.sync_operation(&plan)));
+        let operation = read.ok_or_else(|| self.no_super_runs())?;
+        if let Some(operation) = operation.map_err(|rejection| cannot_set_up(&Problem::from(rejection).detail))? {
             self.set_up(operation).await?;
         }
         Ok(())

@@ -175,9 +175,9 @@ fn another_url_and_the_end_of_checks_end_the_warning() {
 }
 
 #[test]
-fn a_cluster_with_older_supers_reports_no_certificates() {
+fn below_level_13_the_merge_ignores_certificates() {
     let mut world = World::with_checks_at(FeatureLevel(12), "observe", "A");
     world.check_round("p");
-    assert_eq!(settle(&mut world, "o"), 0);
+    assert_eq!(settle(&mut world, "o"), 1);
     assert!(!is_warned(&world));
 }

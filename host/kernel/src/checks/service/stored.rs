@@ -12,7 +12,7 @@ use crate::checks::damping::Damping;
 use crate::checks::failure::Failure;
 use crate::checks::pool::PoolPlace;
 use crate::checks::spot::SpotCheck;
-use crate::members::{Member, Profile, QueueState};
+use crate::members::{Member, Profile};
 use crate::operator::operate::Decision;
 use crate::{ChangeSubject, Effects, Feature, Ip, NodeId, Rejection, Reply, RoundId, State, legacy};
 
@@ -235,19 +235,6 @@ impl State {
         member.profile.change_service(settled, |_, data| data.approved = endpoint.cloned());
         effects.store_profile(*node, member);
         Ok(Reply::Done)
-    }
-
-    /// Whether a connected member must join again, because the state lacks the service that it has declared. That is so if
-    /// it connected before the cluster had the feature level for that service.
-    pub fn needs_service(&self, node: &NodeId, service: Option<&Service>) -> bool {
-        let service = service.and_then(|service| service.as_declared_at(self.meta.level));
-        if !self.has(Feature::Checks) {
-            return false;
-        }
-
-        let Some(member) = self.members.get(node) else { return false };
-        matches!(member.hot.queue_state, QueueState::Queued | QueueState::Entering)
-            && member.profile.declared_service() != service.as_ref()
     }
 }
 

@@ -88,6 +88,5 @@ fn a_final_slash_and_a_final_dot_are_kept_but_make_no_other_service() {
         let endpoint = Endpoint::parse(text, "").unwrap();
         assert_eq!((endpoint.to_string(), endpoint.lookup_name()), (text.into(), Some(name.into())));
         assert!(endpoint.is_same_service(&plain) && endpoint.place() == plain.place());
-        assert_eq!(endpoint.at_level(FeatureLevel::SEVEN).service.written_path(), "/x/");
     }
 }

@@ -206,6 +206,5 @@ fn strikes_and_pay_are_the_same_with_and_without_spot_checks_and_no_penalty_is_b
 fn an_earlier_feature_level_has_no_spot_checks() {
     let mut world = World::with_checks_at(FeatureLevel::SEVEN, "enforce", "");
     sync(&mut world, &["http://a.org"]);
-    assert_eq!(due(&world), []);
     assert!(world.apply(command(&world, row(), PASSED)).reply.is_err());
 }

@@ -176,13 +176,11 @@ fn below_level_5_nothing_about_checks_enters_the_state() {
     earlier.declare("A", None).reply.unwrap();
     assert_eq!(world.state.digest(), earlier.state.digest());
     assert!(world.stage("check", false).reply.is_err() && world.operate("", approve("A", "a.org:80")).reply.is_err());
-    assert!(!world.state.needs_service(&node("A"), service(80).as_ref()));
 
     world.raise_level(FeatureLevel::FIVE);
-    assert!(world.state.needs_service(&node("A"), service(80).as_ref()));
     let invalid = Service { path: "/a; }".into(), ..service(80).unwrap() };
     assert!(matches!(world.declare("A", Some(invalid)).reply, Err(Rejection::Malformed { .. })));
     world.declare("A", service(80)).reply.unwrap();
-    assert!(!world.state.needs_service(&node("A"), service(80).as_ref()));
+    assert_eq!(world.state.members[&node("A")].profile.declared_service(), service(80).as_ref());
     assert_eq!(world.state.check_plan(RoundId(1)), None);
 }

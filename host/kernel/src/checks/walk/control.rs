@@ -10,7 +10,7 @@ use crate::checks::result::{CheckResult, HostReason, Verdict};
 use crate::checks::service::{Endpoint, Host};
 use crate::members::Member;
 use crate::round::link::{AttemptId, Doubts, LinkTest, Path, PathState, Silence};
-use crate::{Feature, Ip, NodeId, State};
+use crate::{Ip, NodeId, State};
 
 /// A control to carry out now: a fresh lookup if the endpoint has a name, and otherwise the cheapest exchange that gets
 /// an answer. A refusal is one.
@@ -76,7 +76,6 @@ impl Verdict {
 /// The controls of one super's checks in one round. Members are positions in the queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Controls {
-    /// Empty below feature level 8.
     witnesses: BTreeMap<u32, Witness>,
     link: LinkTest,
     /// The member and its path, for the tests that the next tick begins.
@@ -97,10 +96,6 @@ pub(crate) struct Controls {
 impl Controls {
     pub(crate) fn of(state: &State, queue: &[NodeId]) -> Self {
         let mut controls = Self::default();
-        if !state.has(Feature::LinkDoubts) {
-            return controls;
-        }
-
         for (position, node) in (0..).zip(queue) {
             let Some(member) = state.members.get(node) else { continue };
             let Some(witness) = Witness::of(state, member) else { continue };

@@ -15,7 +15,7 @@ fn sync(world: &mut World, list: &str, urls: &[&str]) {
     let plan = world.state.plan_sync(list, prepare(&rows)).unwrap();
     assert_eq!(plan.skipped, []);
 
-    for operation in world.state.sync_operations(&plan) {
+    if let Some(operation) = world.state.sync_operation(&plan) {
         world.operate("", operation).reply.unwrap();
     }
 }

@@ -59,19 +59,15 @@ pub struct SyncSummary {
 type RowChange<'a> = (RowEffect, NodeId, Option<&'a ListRow>);
 
 impl State {
-    /// The operations that carry out a plan which was made with this state: none if nothing changes, and otherwise one.
-    /// Below feature level 8, there can be several.
-    pub fn sync_operations(&self, plan: &SyncPlan) -> Vec<Operation> {
+    /// The operation that carries out a plan which was made with this state; `None` if nothing changes.
+    pub fn sync_operation(&self, plan: &SyncPlan) -> Option<Operation> {
         if plan.changes.is_empty() {
-            return Vec::new();
-        }
-        if !self.has(Feature::AtomicPlans) {
-            return plan.parts().into_iter().map(|part| Operation::ChangeList(Box::new(part))).collect();
+            return None;
         }
 
         let change = ListChange::of(&plan.list, &plan.changes);
         let sync = ListSync { tag: self.list_tag(&plan.list), change, summary: plan.summary() };
-        Vec::from([Operation::SyncList(Box::new(sync))])
+        Some(Operation::SyncList(Box::new(sync)))
     }
 
     /// A digest of the rows of a list, also of the dropped ones.

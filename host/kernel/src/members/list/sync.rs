@@ -97,7 +97,7 @@ impl SyncPlan {
         lost > 0 && self.members_after == 0 || dropped > 1 && dropped * SHRINK_DIVISOR > self.members_before
     }
 
-    /// The changes in the parts that supers of earlier releases apply, and of which they compute the digest.
+    /// The changes in the parts from which the digest is computed.
     pub fn parts(&self) -> Vec<ListChange> {
         self.changes.chunks(LIST_CHANGE_ROWS).map(|changes| ListChange::of(&self.list, changes)).collect()
     }
@@ -244,10 +244,6 @@ impl Member {
 impl State {
     /// What a sync of a list with these rows would do. A member whose row is skipped for a typo or for a reason of the cluster stays as it is.
     pub fn plan_sync(&self, list: &str, mut prepared: Prepared) -> Result<SyncPlan, Rejection> {
-        for (_, row) in &mut prepared.rows {
-            row.endpoint = row.endpoint.clone().at_level(self.meta.level);
-        }
-
         let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
         let own: BTreeMap<&str, _> =
             entries.filter(|(entry, _)| entry.list == list).map(|(entry, it)| (entry.id.as_str(), it)).collect();

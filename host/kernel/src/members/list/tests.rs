@@ -51,7 +51,7 @@ impl World {
 
     fn sync(&mut self, lines: &[&str]) -> SyncPlan {
         let plan = self.state.plan_sync("mirrors", prepare(&rows(lines))).unwrap();
-        for operation in self.state.sync_operations(&plan) {
+        for operation in testing::sync_operations(&self.state, &plan) {
             self.operate("", operation).reply.unwrap();
         }
         plan

@@ -83,7 +83,6 @@ fn the_leader_renews_an_attempt_only_if_that_helps() {
     assert!(renewals(&world, 3, &LostAttempts::up_to(1)).is_empty());
 
     let mut earlier = waiting(FeatureLevel::SEVEN, 4, 1);
-    assert!(renewals(&earlier, 3, &lost).is_empty());
     assert!(earlier.apply(Command::RenewAttempt(FIRST)).reply.is_err());
     assert!(earlier.operate("", Operation::RetryBatches).reply.is_err());
 }

@@ -98,6 +98,5 @@ fn disputed_records_need_a_new_attempt_and_a_quorum_and_stay_until_a_retry() {
 #[test]
 fn an_earlier_level_disputes_nothing() {
     let mut world = waiting(Feature::SignedTimes.level(), 2);
-    assert_eq!(dispute(&world, &[SIGNED, SECOND_FAILS]), None);
     assert!(renew(&mut world, 0, Some(1)).is_err());
 }

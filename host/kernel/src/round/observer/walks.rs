@@ -210,7 +210,7 @@ impl<C: RoundChecks> Observer<C> {
         };
         let void_pings = machine.read(|state| {
             self.lone_watch.review(state, walk.queue(), &surroundings, &mut partial, &mut doubts);
-            partial.coarsen_times(state.meta.level);
+            partial.coarsen_times();
             count_void_pings(state, walk.queue(), &partial.void)
         });
 

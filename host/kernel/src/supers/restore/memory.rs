@@ -50,7 +50,7 @@ pub struct MemoryBlock {
 /// The steps that give `now` the reward memories of `later`, and the losses. Both states must have their final members.
 pub(super) fn plan(now: &State, backup: &State, later: &State) -> (Vec<Recovery>, Vec<Difference>) {
     let all_names: BTreeSet<String> = [now, later].into_iter().flat_map(State::reward_memory_names).collect();
-    if all_names.is_empty() || !now.has(Feature::SharedMemory) {
+    if all_names.is_empty() {
         return (Vec::new(), Vec::new());
     }
 

@@ -27,7 +27,7 @@ use crate::points::address::PayoutAddress;
 use crate::points::compensate::PaidLine;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
-use crate::{Feature, Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
+use crate::{Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
 
 /// Lost changes in one step.
 const LOSSES_STEP: usize = 1_000;
@@ -61,7 +61,8 @@ pub struct SurvivingFiles {
 }
 
 impl State {
-    /// Completes this state, which a restore has just made from `backup`.
+    /// Completes this state, which a restore has just made from `backup`. It has the newest feature level, however old
+    /// the backup and the files are.
     ///
     /// With `keeps_supers`, the other supers of the newer state may rejoin. `rows_of` reads the rows of a payout of the backup, and `apply` must apply an operation to this state.
     pub fn recover_from<E>(
@@ -467,7 +468,7 @@ fn compensation_keys(now: &State, later: &State) -> Vec<Recovery> {
     let lines: Vec<PaidLine> = missing.copied().collect();
     steps.extend(lines.chunks(COMPENSATIONS).map(|lines| Recovery::PaidLines(lines.into())));
 
-    if now.has(Feature::PaidLines) && later.unknown_lines_through() > now.unknown_lines_through() {
+    if later.unknown_lines_through() > now.unknown_lines_through() {
         steps.extend(later.unknown_lines_through().map(Recovery::UnknownLines));
     }
     steps
@@ -527,8 +528,7 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
 
 /// The records stay on the nodes that store them, but only these sets prove them.
 fn signers(now: &State, later: &State) -> Vec<Recovery> {
-    let facts = now.new_record_facts(later.record_facts()).filter(|_| now.has(Feature::KeptRecords));
-    facts.map(Recovery::Records).into_iter().collect()
+    now.new_record_facts(later.record_facts()).map(Recovery::Records).into_iter().collect()
 }
 
 /// After a fork, either side may have removed a validator for a reason, so only those of both sides return.

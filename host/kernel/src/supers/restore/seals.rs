@@ -13,7 +13,7 @@ use crate::machine::attachment::Attachment;
 use crate::records::order::Batch;
 use crate::records::record_set::RecordSet;
 use crate::records::sealed_batch::SealedBatch;
-use crate::{ClusterId, Feature, State};
+use crate::{ClusterId, State};
 
 /// Seals that are kept for each batch that validators work on at a time. Batches and seals share one stream, so only about one
 /// can be in flight.
@@ -33,7 +33,7 @@ pub(super) fn keep_latest(now: &State, sources: &[&State]) -> Vec<Recovery> {
     seals.truncate(KEPT_SEALS);
     seals.sort_by_key(|seal| seal.log_index);
 
-    if seals.is_empty() || !now.has(Feature::KeptSeals) {
+    if seals.is_empty() {
         return Vec::new();
     }
     Vec::from([Recovery::Seals(seals)])

@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
 use futures_util::stream::{self, StreamExt as _};
 use kernel::supers::backup::RecordBackup;
-use kernel::{Command, Feature, LogIndex};
+use kernel::{Command, LogIndex};
 use net::progress::UNREAD_TIMEOUT;
 use net::share::Share;
 use rest::capacity::blocking;
@@ -74,8 +74,6 @@ pub async fn report(
     State(app): State<App>,
     JsonBody(body): JsonBody<StoredBackup>,
 ) -> Result<ChangeResponse<Changed>, Problem> {
-    app.require(Feature::BackupTime).await?;
-
     let now_ms = app.part.group.now_ms();
     let (cluster, age_ms) = app.peek(move |state| (state.meta.cluster.clone(), state.backup_age_ms(now_ms))).await?;
     if body.cluster != cluster.to_string() {

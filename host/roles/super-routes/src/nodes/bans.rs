@@ -6,7 +6,7 @@ use api::view::{BanView, Banned, Bans, Cause, Changed};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::{Digest, Feature, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing};
+use kernel::{Digest, Move, MoveCause, NodeId, Operation, Rejection, RoundId, Standing};
 use rest::input::{COMPENSATION_BYTES, QueryParams};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use rest::parameters::{DryRunQuery, PreviewBody};
@@ -97,15 +97,10 @@ pub async fn ban(
     let request = BanRequest { first, has_node_field, rounds, reason: body.reason.clone() };
 
     if body.dry_run {
-        if nodes.len() > 1 {
-            app.require(Feature::GroupBans).await?;
-        }
-
         let preview = app.read(Freshness::LOCAL, move |state| request.preview(&nodes, state)).await?.body?;
         return Ok(ChangeResponse(StatusCode::OK, preview));
     }
 
-    // `Operation::Ban` works at every feature level, so a single member is banned with it.
     let operation = match first.filter(|_| nodes.len() == 1) {
         Some(node) => Operation::Ban { node, rounds },
         None => Operation::BanNodes { nodes, rounds },

@@ -7,7 +7,7 @@ use api::view::{CheckView, MemberChecks, NodeChecked, StateView, non_empty};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::checks::report::CheckedRound;
-use kernel::{Feature, NodeId, State as Cluster};
+use kernel::{NodeId, State as Cluster};
 use rest::parameters::NoBody;
 use supernode::checks::spot::SpotError;
 
@@ -30,7 +30,6 @@ pub async fn check_node(
     PathParam(node): PathParam<NodeId>,
     _: NoBody,
 ) -> Result<ChangeResponse<NodeChecked>, Problem> {
-    app.require(Feature::SpotChecks).await?;
     app.await_linearizable().await?;
     app.peek(move |state| if state.members.contains_key(&node) { Ok(()) } else { Err(no_member(&node, state)) })
         .await??;

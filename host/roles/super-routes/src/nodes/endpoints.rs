@@ -40,7 +40,6 @@ pub fn parse_endpoint(
     server_name: Option<&str>,
     declare_public: bool,
 ) -> Result<Endpoint, Problem> {
-    let level = app.part.group.read(|state| state.meta.level);
     let parsed = Endpoint::parse(endpoint, server_name.unwrap_or_default()).map_err(|error| {
         let field = if error == ServiceError::Name { "server_name" } else { "endpoint" };
         Problem::new(Code::BadEndpoint, format!("{field}: {error}"))
@@ -49,7 +48,7 @@ pub fn parse_endpoint(
     if !declare_public && app.part.group.read(PublishedKeys::of).is_new_key(&parsed) {
         return Err(Problem::new(Code::BadEndpoint, format!("endpoint: {KEY_IN_URL}")).hint(KEY_IN_URL_HINT));
     }
-    Ok(parsed.at_level(level))
+    Ok(parsed)
 }
 
 /// Withdraws the approval of a member's endpoint.

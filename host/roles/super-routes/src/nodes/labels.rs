@@ -12,7 +12,7 @@ use kernel::members::Member;
 use kernel::members::labels::table::LabelRow;
 use kernel::members::labels::{LABELS, LabelFilter};
 use kernel::members::list::is_member_name;
-use kernel::{Feature, NodeId, Operation, Reply};
+use kernel::{NodeId, Operation, Reply};
 use rest::input::JsonBody;
 use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Deserialize;
@@ -91,17 +91,18 @@ pub async fn set_label_table(
     State(app): State<App>,
     PreviewBody(body): PreviewBody<LabelTableBody, TABLE_BYTES>,
 ) -> Result<ChangeResponse<LabelsSet>, Problem> {
-    app.require(Feature::Quantities).await?;
     let change = Arc::new(PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, body.clone()).await?);
 
     // A copy of the state is cheap, and planning on the copy holds no lock.
     let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
     let named = candidates(&app, body.rows.iter().map(node_text).collect()).await?;
     let shared = Arc::clone(&change);
-    let (mut answer, operations) =
+    let (mut answer, operation) =
         app.capacity.lists.run(app.capacity_timeout(), move || plan(&body, &named, &shared, &state)).await??;
 
-    if let Some(Reply::Changed { count }) = change.propose(&app, operations).await? {
+    if let Some(operation) = operation
+        && let Reply::Changed { count } = change.propose(&app, operation).await?
+    {
         answer.changed = count;
     }
     Ok(ChangeResponse(StatusCode::OK, answer))
@@ -130,7 +131,7 @@ fn plan(
     named: &Candidates,
     change: &PlannedChange,
     state: &Cluster,
-) -> Result<(LabelsSet, Vec<Operation>), Problem> {
+) -> Result<(LabelsSet, Option<Operation>), Problem> {
     state.check_reason(&body.reason)?;
 
     let rows: Vec<LabelRow> = body.rows.iter().map(|row| resolve_row(row, named)).collect();
@@ -141,10 +142,7 @@ fn plan(
     // A repeated request reports the number of changes that its first attempt made.
     if let Some(Reply::Changed { count }) = change.first_reply(state)? {
         let unchanged = (answer.unchanged + answer.changed).saturating_sub(count);
-        return Ok((
-            LabelsSet { repeated: true, changed: count, unchanged, changes: Vec::new(), ..answer },
-            Vec::new(),
-        ));
+        return Ok((LabelsSet { repeated: true, changed: count, unchanged, changes: Vec::new(), ..answer }, None));
     }
 
     let answer = LabelsSet { dry_run: body.dry_run, ..answer };
@@ -155,12 +153,12 @@ fn plan(
     }
 
     if body.dry_run || table.rows.is_empty() {
-        return Ok((answer, Vec::new()));
+        return Ok((answer, None));
     }
     if body.preview_digest.as_ref().is_some_and(|digest| *digest != answer.preview_digest) {
         let detail = "members or their labels have changed since the preview; no label was set";
         return Err(Problem::new(Code::Changed, detail).hint("repeat the command, and check its new preview"));
     }
 
-    Ok((answer, vec![Operation::SetLabelTable(Box::new(table))]))
+    Ok((answer, Some(Operation::SetLabelTable(Box::new(table)))))
 }

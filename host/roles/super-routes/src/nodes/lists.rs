@@ -1,7 +1,7 @@
 //! Lists of members without a follower: their sync, and the first owner of such a member.
 //!
 //! A sync makes a list equal to the rows of a request. This super plans it from a copy of the state, and proposes the
-//! planned operations. If the list changes in between, the kernel refuses them, and this super plans again.
+//! planned operation. If the list changes in between, the kernel refuses it, and this super plans again.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use kernel::members::Member;
 use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, ListRow, prepare};
 use kernel::members::list::sync::{RowEffect, SyncPlan};
-use kernel::{Feature, NodeId, Operation, Reply};
+use kernel::{NodeId, Operation, Reply};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::parameters::{DryRunQuery, PreviewBody};
 
@@ -56,7 +56,6 @@ pub async fn sync_list(
     PathParam(list): PathParam<String>,
     PreviewBody(body): PreviewBody<SyncListBody, LIST_BYTES>,
 ) -> Result<ChangeResponse<ListSynced>, Problem> {
-    app.require(Feature::Lists).await?;
     let request = (list.clone(), body.clone());
     let change = PlannedChange::new(&app, by, body.reason.clone(), body.dry_run, request).await?;
     let sync = Arc::new(SyncRequest { list, body, change });
@@ -65,14 +64,15 @@ pub async fn sync_list(
         // The copy is cheap, and the plan then holds no lock.
         let state = app.read(app.await_linearizable().await?, Cluster::clone).await?.body;
         let shared = Arc::clone(&sync);
-        let (planned, operations) =
+        let (planned, operation) =
             app.capacity.lists.run(app.capacity_timeout(), move || shared.plan(&state)).await??;
+        let Some(operation) = operation else { return Ok(ChangeResponse(StatusCode::OK, planned)) };
 
-        let answer = match sync.change.propose(&app, operations).await {
+        let answer = match sync.change.propose(&app, operation).await {
             Err(problem) if problem.code == Code::Changed => continue,
             Err(problem) => return Err(problem),
             // The first request with this key was still in flight, and had another plan.
-            Ok(Some(Reply::Synced(first))) if first.digest.to_string() != planned.preview_digest => {
+            Ok(Reply::Synced(first)) if first.digest.to_string() != planned.preview_digest => {
                 sync.repeated_answer(&first, planned)
             }
             Ok(_) => planned,
@@ -91,9 +91,9 @@ struct SyncRequest {
 }
 
 impl SyncRequest {
-    /// Returns the answer, and the operations to propose: none for a dry run or a repeat. The checks need no lock,
-    /// because the kernel refuses a plan whose list has changed.
-    fn plan(&self, state: &Cluster) -> Result<(ListSynced, Vec<Operation>), Problem> {
+    /// Returns the answer, and the operation to propose: none for a dry run, a repeat or an equal list. The checks
+    /// need no lock, because the kernel refuses a plan whose list has changed.
+    fn plan(&self, state: &Cluster) -> Result<(ListSynced, Option<Operation>), Problem> {
         let Self { list, body, change } = self;
         state.check_reason(&body.reason)?;
 
@@ -107,7 +107,7 @@ impl SyncRequest {
         if let Some(Reply::Synced(first)) = change.first_reply(state)? {
             // The sync was applied, even if the cluster has no capacity for it any more.
             let planned = plan.as_ref().map(|plan| ListSynced::of(state, plan)).unwrap_or_default();
-            return Ok((self.repeated_answer(&first, planned), Vec::new()));
+            return Ok((self.repeated_answer(&first, planned), None));
         }
 
         let plan = plan?;
@@ -115,12 +115,7 @@ impl SyncRequest {
             ListSynced { dry_run: body.dry_run, warnings: warnings(state, &plan), ..ListSynced::of(state, &plan) };
         let differs_from_preview = body.preview_digest.as_ref().is_some_and(|seen| *seen != answer.preview_digest);
         if differs_from_preview && !plan.changes.is_empty() {
-            let effect = if change.is_whole {
-                "this sync was not applied"
-            } else {
-                "if this sync was interrupted, a part of it is applied"
-            };
-            let detail = format!("the list {list} has changed since the preview; {effect}");
+            let detail = format!("the list {list} has changed since the preview; this sync was not applied");
             return Err(Problem::new(Code::Changed, detail).hint("repeat the sync, and check its new preview"));
         }
 
@@ -130,8 +125,8 @@ impl SyncRequest {
             return Err(Problem::new(Code::ListShrinks, detail));
         }
 
-        let operations = if body.dry_run { Vec::new() } else { state.sync_operations(&plan) };
-        Ok((answer, operations))
+        let operation = if body.dry_run { None } else { state.sync_operation(&plan) };
+        Ok((answer, operation))
     }
 
     /// The state stores only the numbers of the first answer, so the skipped rows come from a new plan.

@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::operator::maintenance::{WindowChoice, WindowEnd, WindowRequest};
-use kernel::{Feature, NodeId, Operation, Rejection, Reply};
+use kernel::{NodeId, Operation, Rejection, Reply};
 use rest::parameters::{DryRunQuery, PreviewBody};
 
 use super::bans::named_nodes;
@@ -55,7 +55,6 @@ pub async fn add(
     let request = WindowRequest { nodes, start_ms: body.start_ms, end };
 
     let added = if body.dry_run {
-        app.require(Feature::OperatorMaintenance).await?;
         let now_ms = app.part.group.now_ms();
         app.read(Freshness::LOCAL, move |state| preview_add(state, &request, &body.reason, now_ms)).await?.body?
     } else {
@@ -97,7 +96,6 @@ pub async fn lift(
         return apply_change(&app, by, body.reason, Operation::LiftMaintenance { nodes, choice }).await;
     }
 
-    app.require(Feature::OperatorMaintenance).await?;
     let now_ms = app.part.group.now_ms();
     let preview = app.read(Freshness::LOCAL, move |state| preview_lift(state, &nodes, choice, &body.reason, now_ms));
     Ok(ChangeResponse(StatusCode::OK, preview.await?.body?))

@@ -2,13 +2,13 @@
 
 use api::envelope::Envelope;
 use api::payload::{MaintenanceEndPayload, MaintenancePayload, Payload as _, PayloadKind};
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::sorting::{SortValue, parse_sort};
 use api::view::{MaintenanceList, MaintenanceView, MaintenanceWindow, NextMaintenance, non_empty};
 use axum::extract::{Request, State};
+use kernel::NodeId;
 use kernel::State as Cluster;
 use kernel::members::Member;
-use kernel::{Feature, NodeId};
 use rest::input::{QueryParams, ReadQuery};
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, filtered_page_of_map, page_links};
@@ -64,9 +64,6 @@ pub async fn of_node(
 
 fn describe_maintenance(node: &NodeId, now_ms: u64, state: &Cluster) -> Result<MaintenanceView, Problem> {
     let member = state.members.get(node).ok_or_else(|| no_member(node, state))?;
-    if !state.has(Feature::OwnerRequests) {
-        return Err(Problem::of(Code::Unsupported));
-    }
     Ok(MaintenanceView::of(node, member, now_ms, state))
 }
 

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::base::limits::REASON_BYTES;
 use kernel::points::compensate::CompensationPreview;
-use kernel::{Compensation, Digest, Feature, Operation, Points, Rejection, RoundId};
+use kernel::{Compensation, Digest, Operation, Points, Rejection, RoundId};
 use rest::input::COMPENSATION_BYTES;
 use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Serialize;
@@ -76,7 +76,7 @@ pub async fn compensate(
     let freshness = app.await_linearizable().await?;
     // The read runs on another thread, so it takes the lines and returns them.
     let keyed = app.read_limited(freshness, &app.capacity.lists, move |state| {
-        let key_digest = find_key_digest(state, &lines, key.as_deref());
+        let key_digest = key.as_deref().map(|key| state.compensation_key(&lines, key));
         (key_digest, lines)
     });
     let (key_digest, lines) = keyed.await?.body;
@@ -116,14 +116,4 @@ async fn parse_lines(app: &App, body: &CompensateBody) -> Result<Vec<Compensatio
         });
     }
     Ok(lines)
-}
-
-/// The digest under which the cluster knows the request's `key`, so that it pays only once.
-fn find_key_digest(state: &Cluster, lines: &[Compensation], key: Option<&str>) -> Option<Digest> {
-    let key = key?;
-    // Supers of the previous release do not support keys. Until all supers support them, the key is ignored.
-    if !state.has(Feature::CompensationKeys) {
-        return None;
-    }
-    Some(state.compensation_key(lines, key))
 }

@@ -4,7 +4,7 @@ use api::problem::{Code, Problem};
 use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::{Feature, NodeId, RoundId};
+use kernel::{NodeId, RoundId};
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -111,10 +111,10 @@ struct WhyOff {
 fn why_off(state: &Cluster) -> WhyOff {
     if state.validators.set.is_empty() {
         WhyOff { reason: "it has no validators", hint: "an operator adds them with `pingward validators add`" }
-    } else if state.has(Feature::Statements) {
+    } else if state.meta.settings.statement_rounds == 0 {
         let hint = "an operator changes that with `pingward cluster set statements.rounds 360`";
         WhyOff { reason: "statements.rounds is 0", hint }
     } else {
-        WhyOff { reason: "not all supers support them", hint: "upgrade all supers to release 0.4.0 or later" }
+        WhyOff { reason: "its upgrade is not complete", hint: "ask again when this super is ready" }
     }
 }

@@ -13,7 +13,7 @@ use kernel::State as Cluster;
 use kernel::policies::approval::Approval;
 use kernel::policies::interface::Slot;
 use kernel::signed_requests::Proof;
-use kernel::{Command, Digest, Feature, NodeId, Operation, Rejection};
+use kernel::{Command, Digest, NodeId, Operation, Rejection};
 use rest::access::Caller;
 use rest::input::{BODY_BYTES, JsonBody, QueryParams, ReadQuery};
 use rest::parameters::envelope_body;
@@ -132,10 +132,7 @@ pub async fn set_approvers(
     request: Request,
 ) -> Result<ChangeResponse<ApproversView>, Problem> {
     let SetApprovers { envelope, reason } = envelope_body(request, BODY_BYTES, Code::BadEnvelope).await?;
-    let (proof, (list, _)) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
-    if list.scopes.is_some() {
-        app.require(Feature::ChangeApprovals).await?;
-    }
+    let (proof, _) = verify(&app, &envelope, ApproversPayload::KIND, Proof::approvers).await?;
 
     apply_change(&app, by, reason, Operation::SetApprovers(proof)).await.map_err(|problem| {
         if problem.code != Code::NotApproved {

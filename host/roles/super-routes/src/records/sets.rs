@@ -34,11 +34,10 @@ pub async fn import_sets(
 ) -> Result<ChangeResponse<Changed>, Problem> {
     let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let freshness = app.await_linearizable().await?;
-    let read = app.read(freshness, |state| (Directory::of(state, state.meta.stamp_ms), state.meta.level));
-    let (current, level) = read.await?.body;
+    let current = app.read(freshness, |state| Directory::of(state, state.meta.stamp_ms)).await?.body;
     let keys = SavedKeys::open(&envelope, &current)?;
 
-    let facts = keys.directory.record_facts().for_level(level);
+    let facts = keys.directory.record_facts();
     apply_change(&app, by, String::new(), Operation::ImportSets(facts.sets)).await
 }
 

@@ -1,9 +1,9 @@
 //! The alerts about time. Each hint names the clock that is wrong, as far as the supers can know it.
 
 use api::view::{Alert, AlertCode};
+use kernel::Meta;
 use kernel::base::format::format_duration;
 use kernel::time::clock::OwnClock;
-use kernel::{Feature, Meta};
 
 use super::Findings;
 
@@ -24,7 +24,7 @@ pub enum Clocks {
     Agree,
     /// A majority is behind it by this number of ms.
     Behind(u64),
-    /// No majority agrees on a time, or the cluster does not store the comparison yet.
+    /// No majority agrees on a time.
     Undecided,
 }
 
@@ -32,7 +32,7 @@ impl TimeHealth {
     pub fn of(meta: &Meta) -> Self {
         let clocks = match meta.majority_offset_ms() {
             Some(offset_ms) => Clocks::Behind(offset_ms.unsigned_abs()),
-            None if meta.level.has(Feature::TimeCorrections) && meta.clock_offsets_ms().is_empty() => Clocks::Agree,
+            None if meta.clock_offsets_ms().is_empty() => Clocks::Agree,
             None => Clocks::Undecided,
         };
         Self { clocks, jump_ms: meta.large_jump_ms() }

@@ -7,7 +7,7 @@ use api::view::{Alert, AlertCode};
 use kernel::history_reach::Reach;
 use kernel::policies::interface::Slot;
 use kernel::time::clock::OwnClock;
-use kernel::{FeatureLevel, NodeId, RoundId};
+use kernel::{NodeId, RoundId};
 use notify::delivery::HookState;
 use raft::{DistantMember, Member};
 use wire::statements::AuditReport;
@@ -63,8 +63,6 @@ pub struct Health {
     pub stuck_batches: Vec<u64>,
     /// The oldest and the newest batch that is ordered but not sealed.
     pub unsealed_batches: Option<(u64, u64)>,
-    /// The cluster's feature level, which decides what an alert can advise.
-    pub level: FeatureLevel,
     /// Whether the cluster must be restored, which comes before any other advice about validators.
     pub has_lost_history: bool,
     /// The display name and the last report of each validator that checks rounds for statements; only the leader has

@@ -140,7 +140,7 @@ impl Health {
             self.stuck_batches.first().filter(|_| self.leads && self.connected_validators() >= self.quorum)
         {
             let message = format!("records do not get enough signatures; the oldest are in batch {first}");
-            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.level, self.has_lost_history, *first)));
+            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.has_lost_history)));
         }
     }
 

@@ -76,7 +76,7 @@ async fn job(replies: &[&'static str]) -> Job {
     let policy = Digest::of(b"check");
     let config = "{}".into();
     let interval_us = timeout_us * 5 / 4;
-    let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us, level: meta.level };
+    let plan = CheckPlan { policy, config, transport: Transport::Tcp, interval_us, timeout_us };
     let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
     Job {
         walk: CheckWalk::new(plan, &open, queue.clone(), Targets::of(&cluster.state, &queue), [7; 16], 0),

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use config::{Component, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::checks::exchange::{self, Request, Seed};
-use kernel::checks::instructions::Instructions;
 use kernel::policies::interface::{LimitSettings, Slot};
 use kernel::policies::memory::handover::Handover;
 use kernel::policies::memory::schema::MemorySchema;
-use kernel::policies::upload::{feature_for_size, is_large};
+use kernel::policies::upload::is_large;
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use net::cluster_time::system_time_ms;
 use policy::PreparedPolicy;
@@ -118,34 +117,14 @@ impl PolicyManager {
         by: AuthMethod,
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
-        // A super of an earlier release could not decode a command that names a newer slot.
-        self.require(&format!("the slot {slot}"), slot.feature())?;
-        self.require("a component of more than 4 MiB", feature_for_size(bytes.len()))?;
-
         let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), declare_public, limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),
         };
 
-        self.require("the policy", admitted.description.feature())?;
-        self.require("its memory schema", MemorySchema::new(&admitted.description, admitted.component).feature())?;
-        if admitted.imports_wasi {
-            self.require("a policy that imports WASI", Feature::WasiImports)?;
-        }
-
-        if slot == Slot::Check
-            && let Some(request) = sample_request(admitted.policy.clone(), config).await
-        {
-            // A super of an earlier release would send the placeholder itself, and blame the services for refusing it.
-            if request.needs_secret() {
-                self.require("a check with a secret", Feature::CheckSecrets)?;
-            }
-            // Such a super would also pass a service without making the second request.
-            if Instructions::of(&request).is_ok_and(|instructions| instructions.second_path.is_some()) {
-                self.require("a check with two requests", Feature::SecondCheckRequest)?;
-            }
-        }
+        let schema = MemorySchema::new(&admitted.description, admitted.component);
+        self.require(slot.feature().max(admitted.description.feature()).max(schema.feature()))?;
 
         let is_long = is_large(bytes.len()) && !self.is_in_use(admitted.component);
         let lock = if is_long { &self.inner.large_upload_lock } else { &self.inner.small_upload_lock };
@@ -185,12 +164,12 @@ impl PolicyManager {
         Ok(Ok(Staged { policy, memory_empty, strikes_reset, removed }))
     }
 
-    /// Refuses to stage something that a super of the group may not know.
-    fn require(&self, subject: &str, feature: Feature) -> Result<(), PolicyError> {
+    /// Refuses to stage a policy whose feature a super of the group may not know.
+    fn require(&self, feature: Feature) -> Result<(), PolicyError> {
         if self.inner.group.read(|state| state.has(feature)) {
             return Ok(());
         }
-        let what = format!("{subject}: it needs feature level {}; upgrade all supers first", feature.level());
+        let what = format!("the policy: it needs feature level {}; upgrade all supers first", feature.level());
         Err(PolicyError::Rejected { step: "staging", reject: Rejection::Malformed { what } })
     }
 

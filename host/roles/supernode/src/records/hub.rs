@@ -20,11 +20,10 @@ use api::directory::same_cluster;
 use api::view::LOST_HISTORY_HINT;
 pub(crate) use disk::DiskReport;
 use kernel::policies::interface::Slot;
-use kernel::policies::upload::feature_for_size;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
-use kernel::{ClusterEvent, Command, Digest, Feature, FeatureLevel, NodeId, Rejection};
+use kernel::{ClusterEvent, Command, Digest, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use storage::ValidatorStorage;
@@ -285,9 +284,8 @@ impl Hub {
             FromValidator::Unsealed(unsealed) => self.store_collector_failure(node, unsealed),
             FromValidator::PolicyReadiness { policy, error } => self.propose_readiness(node, policy, error).await,
             FromValidator::Evidence(evidence) => self.report_equivocation(node, *evidence).await,
-            FromValidator::Seal(mut seal) => {
+            FromValidator::Seal(seal) => {
                 let batch = seal.batch;
-                seal.times.take_if(|_| !group.read(|state| state.has(Feature::SignedTimes)));
                 let is_sealed =
                     group.read(|state| state.batches.get(&batch).is_none_or(|batch| batch.sealed.is_some()));
                 if is_sealed {
@@ -312,11 +310,8 @@ impl Hub {
     async fn propose_readiness(&self, node: NodeId, policy: Digest, error: Option<String>) {
         let group = &self.inner.group;
 
-        // An older release does not know the policy's interface or size, and blames the component.
-        let needed = group.read(|state| {
-            let row = state.policies.get(&policy)?;
-            Some(row.description.feature().max(feature_for_size(state.uploaded_bytes(&row.component))))
-        });
+        // An older release does not know the policy's interface, and blames the component.
+        let needed = group.read(|state| state.policies.get(&policy).map(|row| row.description.feature()));
         let is_too_old =
             self.attached().get(&node).is_some_and(|stream| needed.is_some_and(|feature| !stream.level.has(feature)));
         let error = if is_too_old { Some(TOO_OLD.into()) } else { error };
@@ -445,8 +440,7 @@ impl Hub {
                 CollectorStep::Stuck { batch, turns } => {
                     let reason = self.unsealed().remove(&batch).map(|failure| format!(" ({})", failure.reason));
                     let reason = reason.unwrap_or_default();
-                    let hint =
-                        self.inner.group.read(|state| stuck_hint(state.meta.level, state.has_lost_history(), batch));
+                    let hint = stuck_hint(self.inner.group.read(kernel::State::has_lost_history));
                     let detail = format!(
                         "batch {batch} does not get enough signatures{reason}; gathering them has failed {turns} \
                          times per validator. {hint}"
@@ -476,16 +470,11 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 }
 
 /// The advice for an operator whose cluster has a stuck batch.
-pub(crate) fn stuck_hint(level: FeatureLevel, has_lost_history: bool, batch: u64) -> String {
+pub(crate) fn stuck_hint(has_lost_history: bool) -> String {
     if has_lost_history {
         return format!("The cluster has lost history: {LOST_HISTORY_HINT}");
     }
-
-    let batches = if level.has(Feature::RetryAllBatches) { "--all".into() } else { batch.to_string() };
-    format!(
-        "`pingward validators list` shows why. Correct that; if it names no cause, upgrade the nodes of earlier releases. \
-         If records still wait, run `pingward record retry {batches}`"
-    )
+    "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`".into()
 }
 
 /// Waits for an event about records, validators or signing policies.

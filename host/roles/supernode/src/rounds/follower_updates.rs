@@ -97,8 +97,6 @@ impl Supernode {
         } else if self.checker.latest().is_none_or(|checked| checked.round < round) {
             self.updates.awaiting_checks_us = Some(self.now_us().saturating_add(CHECKS_WAIT_US));
         }
-
-        self.commit_services();
     }
 
     /// Handles the merged checks of a settled round.

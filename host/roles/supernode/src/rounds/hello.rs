@@ -303,7 +303,6 @@ impl Supernode {
                 has_routine_status: false,
             };
             self.followers.attach(node, link, self.group.now_ms());
-            self.note_service(node, hello.service);
             self.handle_attached(&node);
         }
     }

@@ -27,7 +27,7 @@ use futures_util::StreamExt as _;
 use kernel::members::goodbye::GoodbyeAnswer;
 use kernel::members::welcome::WelcomeContent;
 use kernel::round::observer::Observer;
-use kernel::{ClusterEvent, Command, FeatureLevel, NodeId, Rejection, Reply, RoundId, State};
+use kernel::{ClusterEvent, Command, NodeId, Rejection, Reply, RoundId};
 use local::tasks::Tasks;
 use net::keys::NodeKey;
 use net::listen::Gate;
@@ -39,7 +39,6 @@ use super::follower_updates::FollowerUpdates;
 use super::hello::Reception;
 use super::leader::Leading;
 use super::peers::Peers;
-use super::services::NewServices;
 use crate::checks::{Checker, RunningChecks};
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
@@ -160,20 +159,8 @@ pub struct Supernode {
     pub(super) followers: FollowerLinks,
     pub(super) reception: Reception,
     pub(super) updates: FollowerUpdates,
-    pub(super) services: NewServices,
-    pub(super) known: KnownSettings,
-}
-
-/// The values of the state to whose changes the loop reacts, as it saw them last.
-pub(super) struct KnownSettings {
-    pub(super) level: FeatureLevel,
+    /// The accepted versions of the protocol, as the loop saw them last.
     accepted_versions: String,
-}
-
-impl KnownSettings {
-    fn of(state: &State) -> Self {
-        Self { level: state.meta.level, accepted_versions: state.meta.settings.accept_versions.to_string() }
-    }
 }
 
 /// A time on the loop's clock, µs.
@@ -191,8 +178,6 @@ pub(super) enum TaskResult {
     Left { node: NodeId, stream: StreamId, answer: Result<GoodbyeAnswer, GroupError> },
     /// A settlement succeeded or failed.
     Settled { round: RoundId, reply: Result<Result<Reply, Rejection>, GroupError> },
-    /// The joins with services were answered.
-    CommittedServices { has_progress: bool },
 }
 
 impl Supernode {
@@ -200,9 +185,10 @@ impl Supernode {
     pub fn new(context: SupernodeContext) -> Self {
         let (results_tx, results) = mpsc::channel(RESULT_CAPACITY);
         let node = context.key.id();
-        let (observer, updates, known) = context.group.read(|state| {
+        let (observer, updates, accepted_versions) = context.group.read(|state| {
             let observer = Observer::new(node, state, context.gate.overloaded());
-            (observer, FollowerUpdates::new(state, context.warnings, context.public_url), KnownSettings::of(state))
+            let updates = FollowerUpdates::new(state, context.warnings, context.public_url);
+            (observer, updates, state.meta.settings.accept_versions.to_string())
         });
 
         Self {
@@ -232,8 +218,7 @@ impl Supernode {
             followers: FollowerLinks::new(context.streams),
             reception: Reception::new(context.max_followers, context.refused_members),
             updates,
-            services: NewServices::default(),
-            known,
+            accepted_versions,
         }
     }
 
@@ -369,16 +354,14 @@ impl Supernode {
 
     /// Handles a change of the applied state.
     fn handle_applied(&mut self) {
-        let (known, welcome_content) = self.group.read(|state| (KnownSettings::of(state), WelcomeContent::of(state)));
+        let (versions, welcome_content) =
+            self.group.read(|state| (state.meta.settings.accept_versions.to_string(), WelcomeContent::of(state)));
         self.update_welcome(welcome_content);
 
         // A change of the accepted versions applies at once.
-        let before = std::mem::replace(&mut self.known, known);
-        if before.accepted_versions != self.known.accepted_versions {
+        if self.accepted_versions != versions {
+            self.accepted_versions = versions;
             self.close_outdated();
-        }
-        if before.level != self.known.level {
-            self.commit_services();
         }
 
         self.observe(|observer, machine| observer.handle_applied(machine));
@@ -432,7 +415,6 @@ impl Supernode {
             TaskResult::CaughtUp { attach, is_current } => self.handle_caught_up(attach, is_current),
             TaskResult::Left { node, stream, answer } => self.handle_left(node, stream, answer),
             TaskResult::Settled { round, reply } => self.handle_settle_reply(round, reply),
-            TaskResult::CommittedServices { has_progress } => self.handle_committed_services(has_progress),
         }
     }
 }

@@ -9,7 +9,7 @@ use kernel::round::OpenRound;
 use kernel::round::guard::is_lagging;
 use kernel::round::link::Doubts;
 use kernel::round::observer::{Action, FinishedWalk, Machine, Observer};
-use kernel::{Feature, Ip, NodeId, State};
+use kernel::{Ip, NodeId, State};
 use local::tasks::Tasks;
 use net::listen::Gate;
 use wire::message::Ping;
@@ -172,9 +172,6 @@ impl Supernode {
     fn count_walk(&self, finished: &FinishedWalk) {
         let FinishedWalk { partial, doubts, void_pings, has_reconnected, .. } = finished;
 
-        // The alert promises an excuse that earlier levels do not give.
-        let no_doubts = Doubts::default();
-        let doubts = if self.known.level.has(Feature::LinkDoubts) { doubts } else { &no_doubts };
         let is_reached = partial.answered.count() > 0 || !self.hub.streams().is_empty();
         let contact = Contact { has_pinged: partial.pinged.count() > 0, is_reached };
         self.link_watch.note_round(doubts, contact, self.group.now_ms());

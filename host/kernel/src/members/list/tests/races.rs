@@ -5,7 +5,7 @@ use crate::base::limits::LIST_CHANGE_ROWS;
 use crate::{FeatureLevel, Settings};
 
 fn plan(world: &World, list: &str, lines: &[&str]) -> Vec<Operation> {
-    world.state.sync_operations(&world.state.plan_sync(list, prepare(&rows(lines))).unwrap())
+    testing::sync_operations(&world.state, &world.state.plan_sync(list, prepare(&rows(lines))).unwrap())
 }
 
 fn listed_rows(world: &World) -> Vec<ListEntry> {

@@ -24,7 +24,8 @@ impl Cluster {
         let row =
             |name: &&str| InputRow { url: format!("http://{name}.org"), id: Some((*name).into()), labels: vec![] };
         let rows: Vec<InputRow> = names.iter().map(row).collect();
-        for operation in self.state.sync_operations(&self.state.plan_sync("mirrors", prepare(&rows)).unwrap()) {
+        let plan = self.state.plan_sync("mirrors", prepare(&rows)).unwrap();
+        if let Some(operation) = self.state.sync_operation(&plan) {
             self.operate(operation);
         }
     }

@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
 use kernel::points::payout::{self, CutOff, Payout, PayoutPlan, PayoutRequest};
-use kernel::{Digest, Feature, Reply};
+use kernel::{Digest, Reply};
 use rest::parameters::{DryRunQuery, PreviewBody};
 use supernode::SuperPart;
 
@@ -56,7 +56,6 @@ pub async fn close(
     // The points that were earned after the cut-off, and stay with their members.
     let mut later = MembersAndPoints::default();
     if let Some(until_ms) = until_ms {
-        app.require(Feature::PayoutTerms).await?;
         let (until, kept) = cut_off::compute(&app, until_ms).await?;
         request.until = Some(until);
         later = kept;

@@ -5,10 +5,9 @@ use api::view::{PayoutView, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::base::limits::RETURNED_ROWS;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{Payout, PayoutRow, Share};
-use kernel::{Feature, Operation, Rejection, Reply};
+use kernel::{Operation, Rejection, Reply};
 use rest::input::ReadLevel;
 use rest::parameters::{DryRunQuery, PreviewBody};
 
@@ -39,7 +38,6 @@ pub async fn return_rows(
     let address =
         address.as_deref().map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
 
-    app.require(Feature::PayoutReturns).await?;
     let change = PlannedChange::new(&app, by, reason.clone(), dry_run, request).await?;
     let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
     let rows = unreturned_rows(&app, &payout, address).await?;
@@ -51,13 +49,9 @@ pub async fn return_rows(
     let ReturnPlan { change, rows, planned, warnings, first_reply } = plan.await?.body?;
 
     let mut reply = first_reply;
-    if !dry_run && reply.is_none() {
-        let part_size = if change.is_whole { usize::MAX } else { RETURNED_ROWS };
-        let mut parts = Vec::new();
-        for part in rows.chunks(part_size) {
-            parts.push(Operation::ReturnPayout { name: payout.name.clone(), rows: part.to_vec() });
-        }
-        reply = change.propose(&app, parts).await?;
+    if !dry_run && reply.is_none() && !rows.is_empty() {
+        let operation = Operation::ReturnPayout { name: payout.name.clone(), rows: rows.clone() };
+        reply = Some(change.propose(&app, operation).await?);
     }
 
     let (payout, returned) = match reply {

@@ -3,10 +3,10 @@
 use api::kinds::PayoutWarningCode as Code;
 use api::period::Period;
 use api::view::PayoutWarning;
+use kernel::State as Cluster;
 use kernel::base::format::pluralize;
 use kernel::points::amounts::{Basis, Price, Sheet};
 use kernel::points::payout::{Payout, PayoutRow};
-use kernel::{Feature, State as Cluster};
 
 /// Warnings about a planned payout that need no rows.
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {
@@ -37,12 +37,6 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
              the next one, pay until {month}."
         );
         warnings.push(PayoutWarning::new(Code::NoCutOff, text));
-    }
-
-    if !state.has(Feature::PayoutDigest) {
-        let text = "Until all supers are upgraded, a close also pays addresses and compensations that change after this \
-                    preview, and the minimum applies per node. Check the rows before you send money.";
-        warnings.push(PayoutWarning::new(Code::NoDigest, text));
     }
 
     let has_budget = payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget);
@@ -130,8 +124,8 @@ fn past_month(name: &str, now_ms: u64) -> Option<String> {
     is_over.then_some(month)
 }
 
-/// Warnings about the rounding of a planned payout. Only rows that were planned before [`Feature::SafeDefaults`] can be
-/// worth 0.
+/// Warnings about the rounding of a planned payout. Only rows that were planned before
+/// [`SafeDefaults`](kernel::Feature::SafeDefaults) can be worth 0.
 pub fn about_amounts(payout: &Payout, rows: &[PayoutRow]) -> Vec<PayoutWarning> {
     let mut warnings = Vec::new();
     let Some(price) = &payout.price else { return warnings };

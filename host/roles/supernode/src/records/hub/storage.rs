@@ -10,7 +10,7 @@ use kernel::records::certificate::Certificate;
 use kernel::records::copies::{Copies, StorageReport};
 use kernel::records::deletion_log::DeletionLog;
 use kernel::records::past::RecordFacts;
-use kernel::{Command, Feature, NodeId, State};
+use kernel::{Command, NodeId, State};
 use wire::records::ValidatorHello;
 
 use super::{DiskReport, Hub};
@@ -147,7 +147,7 @@ impl Hub {
         }
     }
 
-    /// A proof of lost history that did not count at its hello, because the feature level or the set was another one.
+    /// A proof of lost history that did not count at its hello, because the set was another one.
     fn late_proof(&self) -> Option<Command> {
         let seal_of = |(node, storage): (&NodeId, &ValidatorStorage)| Some((*node, storage.newest_seal.clone()?));
         let seals: Vec<_> = self.inner.storage.lock().iter().filter_map(seal_of).collect();
@@ -165,10 +165,6 @@ impl Hub {
             self.inner.storage.lock().values().flat_map(|storage| storage.directories.clone()).collect();
 
         self.inner.group.read(|state| {
-            if !state.has(Feature::KeptRecords) {
-                return Vec::new();
-            }
-
             let trusted = directories.into_iter().filter(|(signer, _)| state.vouches_for_sets(*signer));
             let copies = count_copies(state);
             let mut counted = copies.facts();
@@ -185,7 +181,7 @@ impl Hub {
             let mut commands: Vec<_> = new.map(|facts| Command::AddRecordFacts(Box::new(facts))).collect();
 
             let returned = copies.returned();
-            if state.has(Feature::ReturnedRecords) && !returned.is_empty() {
+            if !returned.is_empty() {
                 commands.push(Command::RecordsReturned(returned));
             }
             commands

@@ -11,7 +11,7 @@ use kernel::records::order::Batch;
 use kernel::records::past::PastRecords;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::Validators;
-use kernel::{Digest, Feature, FeatureLevel, LogIndex, State};
+use kernel::{Digest, FeatureLevel, LogIndex, State};
 use tokio::sync::mpsc;
 use wire::records::{OpenBatch, SigningSetup, ToValidator};
 
@@ -78,7 +78,7 @@ impl ValidatorStream {
     }
 
     pub(super) fn awaits_earlier_seals(&self) -> bool {
-        self.sent.leading && !self.sent.earlier_seals && self.level.has(Feature::KeptSeals)
+        self.sent.leading && !self.sent.earlier_seals
     }
 
     /// If the queue is full, the stream still awaits them.

@@ -17,7 +17,6 @@ impl Supernode {
     }
 
     pub(super) fn handle_detached(&mut self, node: &NodeId) {
-        self.services.uncommitted.remove(node);
         self.count_streams();
         self.observer.detach(node);
     }

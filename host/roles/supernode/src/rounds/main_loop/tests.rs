@@ -3,13 +3,12 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
-use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
 use kernel::members::admission::{AdmissionError, Terms};
 use kernel::policies::interface::{Description, Slot};
 use kernel::round::Presence;
 use kernel::testing::{self, PolicyUpload};
-use kernel::{Digest, Join, Operation, ProtocolVersion, SettingChange, Settings, Term};
+use kernel::{Digest, FeatureLevel, Operation, ProtocolVersion, SettingChange, Settings, Term};
 use net::listen::Limits;
 use policy::Engine;
 use prometheus_client::metrics::counter::Counter;
@@ -310,25 +309,13 @@ async fn a_full_mailbox_does_not_starve_results() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_service_of_an_attached_follower_is_committed_when_the_level_rises() {
-    let (rig, mut supernode) = rig_at_level(FeatureLevel::FOUR, 3_600_000).await;
-    let service = Service::new(8080, "/debian", "").unwrap();
-    let join = Join { service: Some(service.clone()), ..testing::join(FOLLOWER, "f", rig.group.now_ms()) };
-    rig.propose(Command::Join(join)).await;
-    let declared = || rig.group.read(|state| state.members[&FOLLOWER].profile.declared_service().cloned());
-    assert_eq!(declared(), None);
+async fn the_leader_raises_the_level_after_a_round_with_reports_of_all_supers() {
+    let (rig, supernode) = rig_at_level(FeatureLevel::OLDEST_LIVE, 3_600_000).await;
+    let level = || rig.group.read(|state| state.meta.level);
+    assert_eq!(level(), FeatureLevel::OLDEST_LIVE);
 
-    supernode.note_service(FOLLOWER, Some(service.clone()));
     rig.run(supernode).await;
-
-    let mut applied = rig.group.applied();
-    let committed = async {
-        while declared().is_none() {
-            applied.changed().await.unwrap();
-        }
-    };
-    timeout(HANG_TIMEOUT, committed).await.unwrap();
-    assert_eq!(declared(), Some(service));
+    assert_eq!(level(), FeatureLevel::NEWEST);
     rig.end().await;
 }
 
