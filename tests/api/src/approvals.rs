@@ -4,10 +4,9 @@ use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::json::canonical;
-use kernel::{Digest, FeatureLevel};
+use kernel::Digest;
 use serde_json::{Value, json};
 
-use super::earlier_levels::assert_unsupported;
 use super::owner_keys::check_misuse;
 use super::rig::{Rig, id, sign};
 use super::stage::{staged, strikes, upload};
@@ -19,11 +18,6 @@ pub(super) fn list(version: u64, threshold: u32) -> Value {
 
 fn names(approvers: &Value) -> Vec<&str> {
     approvers.as_array().unwrap().iter().map(|approver| approver["name"].as_str().unwrap()).collect()
-}
-
-#[tokio::test]
-async fn below_level_5_there_are_no_approvers() {
-    assert_unsupported::<ApproversPayload>(FeatureLevel::FOUR, &[61, 62], list(1, 2)).await;
 }
 
 #[tokio::test]

@@ -1,7 +1,6 @@
 //! Bans and lifts of several nodes.
 
 use axum::http::StatusCode;
-use kernel::FeatureLevel;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, column, id};
@@ -49,15 +48,4 @@ async fn a_ban_with_a_wrong_list_of_nodes_changes_nothing() {
         assert_eq!(rig.operate("POST", "/v1/bans", &body).await.code(), code, "{body}");
     }
     assert_eq!(rig.fingerprint(), before);
-}
-
-#[tokio::test]
-async fn only_a_ban_of_several_nodes_needs_all_supers_to_be_upgraded() {
-    let rig = Rig::at_level(FeatureLevel::FOUR).await.with_followers(2).await;
-    let ban = |nodes: &[String]| json!({ "nodes": nodes, "rounds": 5, "reason": "abuse" });
-
-    for route in ["/v1/bans", "/v1/bans?dry_run=true"] {
-        assert_eq!(rig.operate("POST", route, &ban(&[id(1), id(2)])).await.code(), "unsupported", "{route}");
-    }
-    assert_eq!(rig.operate("POST", "/v1/bans", &ban(&[id(1)])).await.status, StatusCode::CREATED);
 }

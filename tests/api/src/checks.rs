@@ -12,7 +12,7 @@ use kernel::checks::service::{Host, Service};
 use kernel::policies::interface::{Description, Slot};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Indexed, Presence, fact, guard};
-use kernel::{Command, FeatureLevel, Join, RoundId, Seat};
+use kernel::{Command, Join, RoundId, Seat};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
@@ -169,22 +169,6 @@ async fn an_operator_approves_and_withdraws_an_endpoint() {
     assert_eq!(rig.read(&node_path(1, "")).await["endpoint_approved"], true);
     assert_eq!(rig.operate("DELETE", &first, &json!({})).await.json()["endpoint"], Value::Null);
     assert_eq!(rig.operate("GET", &node_path(1, ""), &json!({})).await.json()["endpoint"], "127.0.0.1:80/debian");
-}
-
-#[tokio::test]
-async fn nothing_about_checks_enters_the_log_before_all_supers_can_read_it() {
-    let rig = Rig::at_level(FeatureLevel::FOUR).await.with_followers(1).await;
-    let before = rig.fingerprint();
-    for (method, path, body) in [
-        ("PUT", node_path(1, "/endpoint"), json!({ "endpoint": "example.org:80" })),
-        ("DELETE", node_path(1, "/endpoint"), json!({})),
-        ("POST", "/v1/policies/check/activate".into(), json!({ "digest": "0".repeat(64) })),
-        ("POST", "/v1/policies/check/rollback".into(), json!({})),
-        ("POST", "/v1/policies/check/accept".into(), json!({})),
-    ] {
-        assert_eq!(rig.operate(method, &path, &body).await.code(), "unsupported", "{path}");
-    }
-    assert_eq!(rig.fingerprint(), before);
 }
 
 #[tokio::test]

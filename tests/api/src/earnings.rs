@@ -8,25 +8,31 @@ use kernel::{Command, FeatureLevel, Leave, Operation};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 
+use super::old_history::OldHistory;
 use super::rig::{Rig, RigOptions, id, key};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
+/// Too small for the rounds of three days.
+const HISTORY_BYTES: u64 = 9_000;
 
-/// Two followers, with a round 20 minutes after each hour of three days in UTC. Returns the dates of those days.
-pub async fn three_days() -> (Rig, [String; 3]) {
-    three_days_at(FeatureLevel::NEWEST).await
+/// The times of a round 20 minutes after each hour of three later days in UTC, and the dates of those days.
+fn hourly_rounds(now_ms: u64) -> (Vec<u64>, [String; 3]) {
+    let midnight = now_ms.next_multiple_of(DAY_MS) + DAY_MS;
+    let times_ms = (0..72).map(|hour| midnight + hour * HOUR_MS + 20 * 60_000).collect();
+    (times_ms, [0, 1, 2].map(|day| format_utc(midnight + day * DAY_MS)[..10].to_owned()))
 }
 
-async fn three_days_at(level: FeatureLevel) -> (Rig, [String; 3]) {
-    let options = RigOptions { history_bytes: 9_000, level, ..RigOptions::default() };
+/// Two followers with [`hourly_rounds`]. Returns the dates of those days.
+pub async fn three_days() -> (Rig, [String; 3]) {
+    let options = RigOptions { history_bytes: HISTORY_BYTES, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(2).await;
-    let midnight = rig.group.now_ms().next_multiple_of(DAY_MS) + DAY_MS;
-    for hour in 0..72 {
-        rig.settle_at(&[], midnight + hour * HOUR_MS + 20 * 60_000).await;
+    let (times_ms, dates) = hourly_rounds(rig.group.now_ms());
+    for now_ms in times_ms {
+        rig.settle_at(&[], now_ms).await;
     }
     assert!(rig.read("/v1/rounds").await["since"]["round"].as_u64() > Some(50), "the rounds of two days are deleted");
-    (rig, [0, 1, 2].map(|day| format_utc(midnight + day * DAY_MS)[..10].to_owned()))
+    (rig, dates)
 }
 
 /// The points and the status of each period.
@@ -58,7 +64,14 @@ async fn days_are_exact_in_every_zone_after_their_rounds_are_deleted() {
 
 #[tokio::test]
 async fn local_days_of_an_earlier_release_are_approximate() {
-    let (rig, [first, second, _]) = three_days_at(FeatureLevel::FOUR).await;
+    let options = RigOptions { history_bytes: HISTORY_BYTES, level: FeatureLevel::FOUR, ..RigOptions::default() };
+    let mut history = OldHistory::with_options(options).with_followers(2);
+    let (times_ms, [first, second, _]) = hourly_rounds(history.now_ms());
+    for now_ms in times_ms {
+        history.settle_with(&[], now_ms, |_, _| {});
+    }
+
+    let rig = history.upgrade().await;
     let path = |zone: &str| format!("/v1/earnings?keys=follower-1&tz={zone}&from={first}&to={second}");
     assert_eq!(periods(&rig.read(&path("UTC")).await), ["240 exact", "240 exact"]);
     let answer = rig.read(&path("Asia/Kolkata")).await;
@@ -107,9 +120,8 @@ async fn penalties_and_compensations_count_and_claims_do_not_also_under_a_new_ke
     assert_eq!(owned["notes"], json!([]));
 }
 
-/// The owner 50 gets followers 1 and 2, at the given level.
-async fn two_owned_nodes(level: FeatureLevel) -> Rig {
-    let mut rig = Rig::at_level(level).await.with_followers(2).await;
+/// The owner 50 gets followers 1 and 2.
+async fn two_owned_nodes(mut rig: Rig) -> Rig {
     rig.settle(&[]).await;
     for node in [1, 2] {
         rig.send::<OwnerPayload>(&[node, 50], json!({ "sequence": 1, "node": id(node), "owner": id(50) })).await.ok();
@@ -119,7 +131,7 @@ async fn two_owned_nodes(level: FeatureLevel) -> Rig {
 
 #[tokio::test]
 async fn sums_and_payouts_stay_with_their_owner_after_a_new_owner_and_a_new_key() {
-    let mut rig = two_owned_nodes(FeatureLevel::NEWEST).await;
+    let mut rig = two_owned_nodes(Rig::new().await.with_followers(2).await).await;
     for node in [1, 2] {
         rig.send::<PayoutAddressPayload>(&[50], json!({ "sequence": 2, "node": id(node), "address": "DE02" }))
             .await
@@ -154,10 +166,9 @@ async fn sums_and_payouts_stay_with_their_owner_after_a_new_owner_and_a_new_key(
 
 #[tokio::test]
 async fn a_removed_node_stays_with_its_owner_and_earlier_data_has_a_note() {
-    let mut rig = two_owned_nodes(FeatureLevel::FIVE).await;
+    let upgraded = OldHistory::at_level(FeatureLevel::FIVE).with_followers(2).upgrade().await;
+    let mut rig = two_owned_nodes(upgraded).await;
     let path = format!("/v1/earnings?owner={}&from=2020-01&to=2099-01&by=month", id(50));
-    assert!(rig.read(&path).await["notes"][0].as_str().unwrap().contains("no record of owners before its next"));
-    rig.raise_level(FeatureLevel::NEWEST).await;
     rig.propose(Command::Leave(Leave { node: key(1).id(), now_ms: rig.group.now_ms() })).await;
     // The member stays until its signed request has expired.
     for hour in 1..=6 {

@@ -31,6 +31,7 @@ mod listed_texts;
 mod lists;
 mod metrics;
 mod node_removal;
+mod old_history;
 mod openapi;
 mod operators;
 mod outages;

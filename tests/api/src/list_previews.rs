@@ -200,11 +200,3 @@ async fn a_repeat_says_what_its_sync_applied_and_does_not_undo_a_later_one() {
     assert_eq!(put(&json!({ "rows": [{ "url": A }] })).await.code(), "key_used");
     assert_eq!(preview(&rig, &[A, C]).await["changes"], json!([]));
 }
-
-#[tokio::test]
-async fn at_level_7_a_refused_repeat_admits_that_a_part_may_be_applied() {
-    let rig = Rig::at_level(kernel::FeatureLevel::SEVEN).await;
-    let options = json!({ "preview_digest": preview(&rig, &[A, B]).await["preview_digest"] });
-    sync(&rig, &[A], json!({})).await.ok();
-    assert!(sync(&rig, &[A, B], options).await.text.contains("a part of it is applied"));
-}

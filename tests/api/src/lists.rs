@@ -38,7 +38,7 @@ async fn every_list_is_complete_in_both_directions() {
     for (path, list, count) in [
         ("/v1/rounds", "rounds", 6),
         ("/v1/bans", "bans", 2),
-        ("/v1/changes", "changes", 7),
+        ("/v1/changes", "changes", 8),
         (moves.as_str(), "moves", 2),
         (entries.as_str(), "entries", 5),
     ] {

@@ -3,7 +3,6 @@
 use api::payload::{ClaimPayload, PayoutAddressPayload};
 use api::text::format_utc;
 use axum::http::StatusCode;
-use kernel::FeatureLevel;
 use kernel::points::payout::PayoutRequest;
 use serde_json::{Value, json};
 
@@ -121,7 +120,7 @@ async fn a_close_must_name_the_last_payout_and_only_a_wrong_name_reveals_it() {
 
 #[tokio::test]
 async fn during_an_upgrade_the_last_payout_is_optional_but_never_ignored() {
-    let rig = Rig::at_level(FeatureLevel(14)).await;
+    let rig = Rig::during_upgrade().await;
     assert_eq!(column(&preview(&rig, json!({ "name": "a" })).await["warnings"], "code"), json!(["empty"]));
     close(&rig, json!({ "name": "a", "after": null })).await.ok();
     assert_eq!(close(&rig, json!({ "name": "c", "after": "b" })).await.code(), "after_unknown");
@@ -265,13 +264,6 @@ async fn a_preview_warns_of_likely_mistakes() {
     assert_eq!(warnings(json!({ "name": "a", "rate": "0.002", "decimals": 0 })).await, json!(["empty"]));
     close(&rig, json!({ "name": "2020-01" })).await.ok();
     assert_eq!(warnings(json!({ "name": "2020-1" })).await, json!(["empty", "similar_name", "no_cut_off"]));
-
-    let older = Rig::at_level(FeatureLevel::FIVE).await;
-    let shown = preview(&older, json!({ "name": "a" })).await;
-    assert_eq!(
-        json!([shown["preview_digest"], column(&shown["warnings"], "code")]),
-        json!([null, ["empty", "no_digest"]])
-    );
 }
 
 #[tokio::test]

@@ -219,7 +219,7 @@ async fn paging_through_a_list_returns_each_item_once() {
         ("/v1/followers/queue", "queue", None, "node", 5),
         ("/v1/rounds", "rounds", Some("0"), "round", 5),
         ("/v1/bans", "bans", Some("0"), "node", 2),
-        ("/v1/changes", "changes", Some("0"), "index", 7),
+        ("/v1/changes", "changes", Some("0"), "index", 8),
         ("/v1/rounds/3/members", "members", None, "number", 7),
     ] {
         let found = read_all_pages(&rig, path, list, from, text(name)).await;

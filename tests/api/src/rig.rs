@@ -57,6 +57,8 @@ use tower::ServiceExt as _;
 pub const TOKEN: &str = "00000000000000000000000000000000000000000000000000000000000000aa";
 /// The run id in the ids of events.
 pub const RUN: u64 = 77;
+/// The first value of [`Rig::ban_policy`].
+pub const BAN_POLICY: &str = "streak:1,2,2,5";
 
 /// A super with its API.
 pub struct Rig {
@@ -149,9 +151,10 @@ impl Rig {
         Self::with_addresses(false).await
     }
 
-    /// For a test of an earlier level's rules or of an upgrade. All other rigs have the newest level.
-    pub async fn at_level(level: FeatureLevel) -> Self {
-        Self::with_options(&Disks::memory(), RigOptions { level, ..RigOptions::default() }).await
+    /// A cluster that still runs the rules of the previous release. All other rigs have the newest level.
+    pub async fn during_upgrade() -> Self {
+        Self::with_options(&Disks::memory(), RigOptions { level: FeatureLevel::OLDEST_LIVE, ..RigOptions::default() })
+            .await
     }
 
     pub async fn with_addresses(public_addresses: bool) -> Self {
@@ -189,30 +192,18 @@ impl Rig {
             group,
             events,
             order,
-            ban_policy: "streak:1,2,2,5",
+            ban_policy: BAN_POLICY,
             _tasks: tasks,
         };
         if is_created {
-            let mut commands = vec![testing::raise_level(level, rig.group.now_ms())];
-            for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
-                commands.extend(rig.installation(slot, "{\"level\":3}", description()));
-            }
-            rig.propose_all(commands).await;
+            rig.propose_all(setup(level, rig.group.now_ms())).await;
         }
         rig
     }
 
     /// Stages and activates a policy whose component cannot run.
     pub async fn install(&self, slot: Slot, config: &str, description: Description) {
-        self.propose_all(self.installation(slot, config, description)).await;
-    }
-
-    fn installation(&self, slot: Slot, config: &str, description: Description) -> Vec<Command> {
-        let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description);
-        let upload = PolicyUpload { config: config.into(), by: AuthMethod::File, ..upload };
-        let mut commands = upload.staging(&[0], self.group.now_ms());
-        commands.push(self.decision(upload.activation()));
-        commands
+        self.propose_all(installation(slot, config, description, self.group.now_ms())).await;
     }
 
     pub async fn propose(&self, command: Command) -> Reply {
@@ -235,12 +226,7 @@ impl Rig {
     }
 
     pub async fn decide(&self, operation: Operation) -> Reply {
-        self.propose(self.decision(operation)).await
-    }
-
-    fn decision(&self, operation: Operation) -> Command {
-        let decision = testing::decision(operation, "test", self.group.now_ms());
-        Command::Operate(Operate { by: AuthMethod::Console, ..decision })
+        self.propose(decision(operation, self.group.now_ms())).await
     }
 
     /// Lets followers 1 to `count` join and enter the queue, in round 1.
@@ -257,8 +243,7 @@ impl Rig {
 
     /// The request with which follower `n` joins.
     pub fn join_of(&self, n: u8) -> Join {
-        let join = testing::join(key(n).id(), &format!("follower-{n}"), self.group.now_ms());
-        Join { ip: Ip::V4([127, 0, 0, n]), port: 7_100 + u16::from(n), ..join }
+        join_at(n, self.group.now_ms())
     }
 
     /// Settles the next round: the given followers are down, all others are up.
@@ -273,18 +258,8 @@ impl Rig {
 
     /// Like [`Rig::settle_at`], with a change of the report.
     pub async fn settle_with(&mut self, down: &[u8], now_ms: u64, change: impl FnOnce(&mut Report, &State)) -> RoundId {
-        let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
-        let [mut ban, mut reward] = [self.ban_policy, "flat:10,2"].map(NativePolicy::parse);
-        (ban.description, reward.description) = (description(), description());
-        let settle = self.group.read(|state| {
-            let mut report =
-                testing::report(state, |node| if down.contains(node) { Presence::Down } else { Presence::Up });
-            change(&mut report, state);
-            testing::settlement(state, report, &ban, &reward, now_ms)
-        });
-        let Reply::Settled { round } = self.propose(Command::Settle(Box::new(settle))).await else {
-            panic!("not settled")
-        };
+        let settle = self.group.read(|state| settlement(state, self.ban_policy, down, now_ms, change));
+        let Reply::Settled { round } = self.propose(settle).await else { panic!("not settled") };
         let nodes = self.group.read(|state| state.queue.iter().rev().copied().collect());
         self.order.send_replace(PingOrder { round, nodes });
         self.publish();
@@ -367,6 +342,49 @@ impl Rig {
     pub fn fingerprint(&self) -> (u64, i128, u64) {
         self.group.read(|state| (state.meta.applied.0, state.sum(), state.meta.settled.0))
     }
+}
+
+/// The commands that give a new cluster its level and its policies.
+pub fn setup(level: FeatureLevel, now_ms: u64) -> Vec<Command> {
+    let mut commands = vec![testing::raise_level(level, now_ms)];
+    for slot in [Slot::Reward, Slot::Ban, Slot::Signing] {
+        commands.extend(installation(slot, "{\"level\":3}", description(), now_ms));
+    }
+    commands
+}
+
+fn installation(slot: Slot, config: &str, description: Description, now_ms: u64) -> Vec<Command> {
+    let upload = PolicyUpload::new(slot, slot.name().as_bytes(), description);
+    let upload = PolicyUpload { config: config.into(), by: AuthMethod::File, ..upload };
+    let mut commands = upload.staging(&[0], now_ms);
+    commands.push(decision(upload.activation(), now_ms));
+    commands
+}
+
+pub fn decision(operation: Operation, now_ms: u64) -> Command {
+    Command::Operate(Operate { by: AuthMethod::Console, ..testing::decision(operation, "test", now_ms) })
+}
+
+pub fn join_at(n: u8, now_ms: u64) -> Join {
+    let join = testing::join(key(n).id(), &format!("follower-{n}"), now_ms);
+    Join { ip: Ip::V4([127, 0, 0, n]), port: 7_100 + u16::from(n), ..join }
+}
+
+/// The command for [`Rig::settle_with`].
+pub fn settlement(
+    state: &State,
+    ban_policy: &str,
+    down: &[u8],
+    now_ms: u64,
+    change: impl FnOnce(&mut Report, &State),
+) -> Command {
+    let down: Vec<NodeId> = down.iter().map(|n| key(*n).id()).collect();
+    let mut report = testing::report(state, |node| if down.contains(node) { Presence::Down } else { Presence::Up });
+    change(&mut report, state);
+
+    let [mut ban, mut reward] = [ban_policy, "flat:10,2"].map(NativePolicy::parse);
+    (ban.description, reward.description) = (description(), description());
+    Command::Settle(Box::new(testing::settlement(state, report, &ban, &reward, now_ms)))
 }
 
 /// Metrics of a super that participates in rounds. This rig opens no rounds, so the metric is set by hand.

@@ -137,7 +137,6 @@ fn a_closed_network_takes_invited_followers_and_the_others_learn_why_not() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (site, _supernode) = start_super(folder, "");
-    until("feature level 5", || try_get(&site.api, "/v1/status").filter(|it| it["feature_level"].as_u64() >= Some(5)));
     let public = site.run_ok(&["token", "create", "follower"]);
     site.run_ok(&["cluster", "set", "cluster.admission=invited"]);
 

@@ -98,9 +98,6 @@ fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_o
     let (site, _supernode) = start_super(folder, LENIENT);
     let api = site.api.as_str();
     let mut followers = start_followers(&site, folder, 2);
-    until("feature level 5", || {
-        try_get(api, "/v1/status").filter(|status| status["feature_level"].as_u64() >= Some(5))
-    });
     let offline = |line: &str| run_ok(folder, &line.split(' ').collect::<Vec<_>>());
     let online = |line: &str| offline(&format!("{line} --api {api}"));
     let refusal = |line: &str| run_err(folder, &format!("{line} --api {api}").split(' ').collect::<Vec<_>>()).1;

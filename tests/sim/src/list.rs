@@ -67,7 +67,7 @@ impl World {
         let file: Vec<InputRow> = self.rows.iter().filter(|row| row.drops == 0).map(Row::input).collect();
         let plan = state.plan_sync(LIST, prepare(&file)).expect("the queue has room");
         assert_eq!(plan.skipped, [], "a sync skips no valid row");
-        let mut operations = state.sync_operations(&plan);
+        let mut operations = testing::sync_operations(state, &plan);
         let mut without_address = Vec::new();
         for (at, row) in (self.followers.len()..).zip(&self.rows) {
             let Some((_, owner)) = row.claim.as_ref().filter(|(at_us, _)| *at_us <= self.now_us) else { continue };

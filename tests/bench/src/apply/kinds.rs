@@ -216,7 +216,7 @@ fn operations() -> Vec<Kind> {
             Operation::RemoveMember(n.follower())
         },
         RemoveAbsentMembers: All => Operation::RemoveAbsentMembers { days: 1 },
-        SyncList: All => n.state.sync_operations(&n.plan("more", n.turn + 1)?).pop().context("no change")?,
+        SyncList: All => n.state.sync_operation(&n.plan("more", n.turn + 1)?).context("no change")?,
         ChangeList: All => {
             let part = n.plan("more", n.turn + 1)?.parts().pop().context("no change")?;
             Operation::ChangeList(Box::new(part))

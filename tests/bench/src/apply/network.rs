@@ -70,7 +70,7 @@ impl Network {
             network.decide(Operation::Admit { node, terms: Terms::default() })?;
         }
         let plan = network.plan(LIST, members - members / 2)?;
-        for operation in network.state.sync_operations(&plan) {
+        if let Some(operation) = network.state.sync_operation(&plan) {
             network.decide(operation)?;
         }
 

@@ -72,7 +72,6 @@ pub(crate) fn run_engine(arguments: &str) -> Result<()> {
         transport: check.description.transport.context("the check has no transport")?,
         interval_us: settings.interval_ms * 1_000,
         timeout_us: settings.check_timeout_ms() * 1_000,
-        level: kernel::FeatureLevel::NEWEST,
     };
     let component: Arc<dyn Policy> = Arc::new(check.policy);
     let (cluster, streams) = connected_members(members.parse()?, service)?;

@@ -129,7 +129,9 @@ impl Network {
                 }
             }
         }
-        partials.iter_mut().for_each(|partial| partial.coarsen_times(state.meta.level));
+        for partial in &mut partials {
+            partial.coarsen_times();
+        }
         partials
     }
 }

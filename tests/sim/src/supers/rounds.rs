@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::checks::report::PartialChecks;
+use kernel::checks::report::{CheckColumns, PartialChecks};
+use kernel::checks::result::{CheckOutcome, CheckResult};
 use kernel::checks::walk::CheckPlan;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::Slot;
@@ -101,8 +102,19 @@ impl Machine for SimulatedMachine<'_> {
     }
 
     fn finish_checks(&self, checks: ActiveChecks) -> (PartialChecks, Doubts) {
-        checks.walk.finish_with_doubts(self.world.now_us, |node| self.process().attached.contains_key(node))
+        let (mut results, doubts) =
+            checks.walk.finish_with_doubts(self.world.now_us, |node| self.process().attached.contains_key(node));
+        if self.world.options.bug == PlantedBug::LevelFive {
+            results.unconfirmed = failed_exchanges(&results.columns);
+        }
+        (results, doubts)
     }
+}
+
+/// The positions that a super of feature level 5 reported as unconfirmed. The rules of that level excuse no others.
+fn failed_exchanges(columns: &CheckColumns) -> Vec<u32> {
+    let has_failed = |result: CheckResult| result.verdict.outcome == CheckOutcome::Failed && result.duration_us > 0;
+    (0..columns.outcomes.len()).filter(|at| columns.get(*at).is_some_and(has_failed)).map(|at| at as u32).collect()
 }
 
 impl Process {

@@ -19,7 +19,6 @@ async fn checks_continue_with_a_new_leader_and_on_a_restarted_super() {
     }
 
     let (old, leader) = cluster.leading().await;
-    until(&leader, |state| state.has(Slot::Check.feature())).await;
     swap(cluster.supers[old].node(), Slot::Check, &check_http("/")).await.unwrap();
     for (key, value) in [("round.observers", "3"), ("checks.timeout_ms", "500"), ("checks.mode", "enforce")] {
         set(&leader, key, value).await;
