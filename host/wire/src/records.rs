@@ -109,8 +109,7 @@ pub struct AttestRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attested {
     pub signature: Signature,
-    /// `None` from a release that signs no times.
-    pub time: Option<SignedTime>,
+    pub time: SignedTime,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -268,7 +267,7 @@ pub fn read_attest_request(from: &pb::AttestRequest) -> Result<AttestRequest, Ma
 pub fn write_attest_answer(from: Result<Attested, String>) -> pb::AttestAnswer {
     use pb::attest_answer::{Not, What};
     let (what, time) = match from {
-        Ok(Attested { signature, time }) => (What::Signature(signature.0.to_vec()), time.as_ref().map(encode)),
+        Ok(Attested { signature, time }) => (What::Signature(signature.0.to_vec()), Some(encode(&time))),
         Err(why) => (What::Not(Not { why }), None),
     };
     pb::AttestAnswer { what: Some(what), time }
@@ -279,7 +278,8 @@ pub fn read_attest_answer(from: pb::AttestAnswer) -> Result<Result<Attested, Str
     use pb::attest_answer::What;
     match from.what.ok_or(Malformed("an empty answer"))? {
         What::Signature(bytes) => {
-            let time = from.time.map(|time| decode(&time, "a time that cannot be read")).transpose()?;
+            let time = from.time.ok_or(Malformed("a signature without a time"))?;
+            let time = decode(&time, "a time that cannot be read")?;
             Ok(Ok(Attested { signature: read_signature(&bytes)?, time }))
         }
         What::Not(not) => check_error(not.why).map(Err),
@@ -324,6 +324,7 @@ pub fn write_follow_request(cluster: &str, wanted: &Wanted) -> pb::FollowRequest
         Wanted::After(after) => (after.0, None),
         Wanted::Only(records) => (0, Some(encode(&limit_ranges(records)))),
     };
+    // Validators of 0.15.0 read `takes_withheld`, here and in a fetch. Without it, they leave out records.
     pb::FollowRequest { cluster: cluster.into(), after, takes_withheld: true, wanted }
 }
 
@@ -378,15 +379,14 @@ pub fn read_fetch_request(from: &pb::FetchRequest) -> Result<Digest, Malformed> 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fetched {
     Found(Box<RecordWithProof>),
-    /// Releases before 0.11.0 do not say what they could not search.
-    Missing(Option<Unsearched>),
+    Missing(Unsearched),
 }
 
 pub fn write_fetch_answer(from: &Fetched) -> pb::FetchAnswer {
     use pb::fetch_answer::{Missing, What};
     let what = match from {
         Fetched::Found(found) => What::Found(encode(found.as_ref())),
-        Fetched::Missing(unsearched) => What::Missing(Missing { unsearched: unsearched.as_ref().map(encode) }),
+        Fetched::Missing(unsearched) => What::Missing(Missing { unsearched: Some(encode(unsearched)) }),
     };
     pb::FetchAnswer { what: Some(what) }
 }
@@ -396,8 +396,8 @@ pub fn read_fetch_answer(from: pb::FetchAnswer) -> Result<Fetched, Malformed> {
     match from.what.ok_or(Malformed("an empty answer"))? {
         What::Found(bytes) => Ok(Fetched::Found(Box::new(decode(&bytes, "a record that cannot be read")?))),
         What::Missing(missing) => {
-            let unsearched = missing.unsearched.map(|bytes| decode(&bytes, "ranges of records that cannot be read"));
-            Ok(Fetched::Missing(unsearched.transpose()?))
+            let unsearched = missing.unsearched.ok_or(Malformed("an answer without the unsearched records"))?;
+            Ok(Fetched::Missing(decode(&unsearched, "ranges of records that cannot be read")?))
         }
     }
 }
@@ -415,4 +415,44 @@ pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u3
         ordered_ms: batch.ordered_ms,
         at: batch.log_index,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_says_that_it_takes_refused_records_without_their_bodies() {
+        assert!(write_follow_request("lab", &Wanted::After(LogIndex(1))).takes_withheld);
+        assert!(write_fetch_request("lab", Digest([1; 32]), 0).takes_withheld);
+    }
+
+    #[test]
+    fn an_answer_without_a_record_must_say_what_was_not_searched() {
+        let records = RecordSet::of(Genesis([1; 16]), 3..=9);
+        let missing = Fetched::Missing(Unsearched { records, deleted: RecordSet::default() });
+        assert_eq!(read_fetch_answer(write_fetch_answer(&missing)), Ok(missing));
+
+        let bare = pb::fetch_answer::What::Missing(pb::fetch_answer::Missing { unsearched: None });
+        let read = read_fetch_answer(pb::FetchAnswer { what: Some(bare) });
+        assert_eq!(read, Err(Malformed("an answer without the unsearched records")));
+    }
+
+    #[test]
+    fn a_super_can_read_the_level_in_a_hello_without_holdings() {
+        let hello = pb::from_validator::Hello { cluster: "lab".into(), level: 8, ..Default::default() };
+        let read = read_validator_message(pb::FromValidator { what: Some(pb::from_validator::What::Hello(hello)) });
+        assert!(matches!(read, Ok(FromValidator::Hello(hello)) if hello.level.0 == 8));
+    }
+
+    #[test]
+    fn a_signature_must_come_with_a_time() {
+        let time = SignedTime { validator: NodeId([1; 32]), seen_ms: 7, signature: Signature([2; 64]) };
+        let attested = Attested { signature: Signature([3; 64]), time };
+        let answer = write_attest_answer(Ok(attested));
+        assert_eq!(read_attest_answer(answer.clone()), Ok(Ok(attested)));
+
+        let read = read_attest_answer(pb::AttestAnswer { time: None, ..answer });
+        assert_eq!(read, Err(Malformed("a signature without a time")));
+    }
 }

@@ -33,7 +33,7 @@ pub struct AuditStart {
 pub struct AuditReport {
     /// The last round that it has checked; 0 = none.
     pub checked: RoundId,
-    /// The digest of that round's settlement; `None` from an earlier release.
+    /// The digest of that round's settlement; `None` if it has checked none.
     pub settlement: Option<Digest>,
     /// Why it cannot continue.
     pub problem: Option<String>,

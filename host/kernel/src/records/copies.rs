@@ -44,7 +44,7 @@ pub struct Holdings {
     #[n(2)]
     pub as_of: LogIndex,
     /// The records of withdrawn sets, which the node keeps but does not send. They are not in `stored`. `None` if the
-    /// node cannot tell them apart: it is still looking for them, or runs a release before 0.15.0.
+    /// node cannot tell them apart, because it is still looking for them.
     #[n(3)]
     pub withdrawn: Option<RecordSet>,
 }
@@ -92,10 +92,7 @@ fn in_at_least(count: usize, sets: impl IntoIterator<Item = RecordSet>) -> Recor
 /// What a super has received on a validator's latest stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StorageReport {
-    /// `None` if its release sends none.
-    pub holdings: Option<Holdings>,
-    /// The last seal before the validator's first gap, which all releases send.
-    pub stored_to: LogIndex,
+    pub holdings: Holdings,
     /// The cluster's last seal when the stream began. The validator has had the same disk since.
     pub connected_at: LogIndex,
     pub is_connected: bool,
@@ -138,7 +135,7 @@ impl Copies {
     pub fn count(state: &State, reports: &BTreeMap<NodeId, StorageReport>, now_ms: u64) -> Self {
         // A validator that is added after a restore may bring the records of earlier incarnations.
         let has_past = state.validators.past.as_ref().is_some_and(|past| !past.sealed.is_empty());
-        let holdings = state.validators.set.iter().filter_map(|row| reports.get(&row.node)?.holdings.as_ref());
+        let holdings = state.validators.set.iter().filter_map(|row| Some(&reports.get(&row.node)?.holdings));
         let withdrawn = WithdrawnClaims::of(holdings, state.validators.set.len(), &state.withdrawn_tenures());
 
         let mut validators = BTreeMap::new();
@@ -256,16 +253,7 @@ impl ValidatorCopy {
     fn of(state: &State, node: NodeId, report: &StorageReport, withdrawn: &WithdrawnClaims, now_ms: u64) -> Self {
         let genesis = state.meta.cluster.genesis;
         let is_connected = report.is_connected;
-        let Some(mut holdings) = report.holdings.clone() else {
-            // An earlier release tells only whether it has caught up with the current incarnation.
-            let last = if report.stored_to >= report.connected_at { state.meta.records.sequence } else { 0 };
-            return Self {
-                stored: RecordSet::of(genesis, 1..=last).without(&withdrawn.confirmed),
-                is_unknown: true,
-                is_connected,
-                ..Self::default()
-            };
-        };
+        let mut holdings = report.holdings.clone();
 
         let mut in_flight = RecordSet::default();
         let covered = holdings.as_of.max(report.connected_at);

@@ -156,7 +156,7 @@ impl RecordServer {
         };
 
         let (out, parts) = mpsc::channel(OUTBOUND_CAPACITY);
-        let stream = BatchStream { server: self.clone(), node, takes_withheld: request.takes_withheld, out };
+        let stream = BatchStream { server: self.clone(), node, out };
         let takes_turns = permit.is_some();
         tokio::spawn(async move {
             tokio::select! {
@@ -226,12 +226,7 @@ impl RecordServer {
             if has_waited {
                 self.readers.check(node).await?;
             }
-            if request.takes_withheld {
-                found.withhold_if_refused();
-            } else if found.record.whole().is_none() || found.genesis() != self.cluster.genesis {
-                // An earlier release can verify only whole records of the current incarnation.
-                fetched = Fetched::Missing(None);
-            }
+            found.withhold_if_refused();
         }
 
         Ok(Response::new(records::write_fetch_answer(&fetched)))

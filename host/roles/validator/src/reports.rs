@@ -53,8 +53,6 @@ impl Reports {
             // A store that cannot be read is no copy. The task that reopens it logs the failure.
             let holdings = self.stores.holdings().unwrap_or_default();
             if holdings != self.reported {
-                // A super of an earlier release answers each report, so no heartbeat would bring it this index.
-                self.send(&FromValidator::StoredUpTo(holdings.as_of)).await;
                 self.send(&FromValidator::Holdings(holdings.clone())).await;
                 self.reported = holdings;
             }

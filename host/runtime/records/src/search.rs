@@ -12,6 +12,7 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -50,7 +51,7 @@ impl RecordSync {
         }
 
         page.is_complete = span_of(query, &page).intersection(&unsearched.records).is_empty();
-        page.unsearched = Some(unsearched);
+        page.unsearched = unsearched;
         Ok(page)
     }
 
@@ -61,8 +62,8 @@ impl RecordSync {
         mut own: SearchPage,
         mut pages: Vec<SearchPage>,
     ) -> (SearchPage, Absence) {
-        let mut unsearched = own.unsearched.take().expect("`search_store` sets it");
-        let answers: Vec<_> = pages.iter_mut().filter_map(|page| page.unsearched.take()).collect();
+        let mut unsearched = take(&mut own.unsearched);
+        let answers: Vec<_> = pages.iter_mut().map(|page| take(&mut page.unsearched)).collect();
 
         pages.insert(0, own);
         let merged = merge_pages(query, pages);
@@ -123,7 +124,7 @@ fn before_period(store: &Records, query: &RecordQuery) -> Result<RecordSet, Stor
 }
 
 /// The records that a page answers for. The next page begins after its last record.
-pub(crate) fn span_of(query: &RecordQuery, page: &SearchPage) -> RecordSet {
+fn span_of(query: &RecordQuery, page: &SearchPage) -> RecordSet {
     let mut end = if query.is_backward { 0 } else { u64::MAX };
     if page.has_more {
         let Some(last) = page.records.last() else { return RecordSet::default() };
@@ -179,7 +180,7 @@ mod tests {
         let page = |numbers: &[u64], has_more, is_complete| {
             let records =
                 numbers.iter().filter_map(|number| record_with_proof(&batch(GENESIS, *number, 1), 0)).collect();
-            SearchPage { records, has_more, is_complete, unsearched: None }
+            SearchPage { records, has_more, is_complete, ..SearchPage::default() }
         };
         let merge = |from, is_backward, limit, pages| {
             let query = RecordQuery { genesis: GENESIS, filter: RecordFilter::default(), from, is_backward, limit };

@@ -318,7 +318,7 @@ impl RecordSync {
         let mut signers = Vec::with_capacity(received.len());
         for batch in received {
             match self.signers_of(&batch.certificate).await {
-                // An honest validator sends such a batch if it has an older directory, or runs an earlier release.
+                // An honest validator sends such a batch if it has an older directory.
                 Err(AcceptError::Set { source: SetError::Withdrawn(_), .. }) => continue,
                 found => signers.push(found?),
             }

@@ -51,9 +51,9 @@ pub struct SearchPage {
     /// Whether the node has all sealed records that could be on this page.
     #[n(2)]
     pub is_complete: bool,
-    /// Releases before 0.11.0 do not send it.
+    /// The records that the node could not search.
     #[n(3)]
-    pub unsearched: Option<Unsearched>,
+    pub unsearched: Unsearched,
 }
 
 pub fn write_search_request(cluster: &str, query: &RecordQuery) -> pb::SearchRequest {

@@ -85,11 +85,11 @@ pub struct ValidatorHello {
     pub name: String,
     /// Its software version.
     pub software: String,
-    /// The highest feature level that it supports. Releases before level 8 send 0.
+    /// The highest feature level that it supports.
     pub level: FeatureLevel,
-    /// Which records it stores. Releases before level 9 send none.
-    pub holdings: Option<Holdings>,
-    /// The certificate of the newest batch that it stores. Releases before level 12 send none.
+    /// Which records it stores.
+    pub holdings: Holdings,
+    /// The certificate of the newest batch that it stores; `None` if it has none, or cannot read it.
     pub newest_seal: Option<Box<Certificate>>,
 }
 
@@ -145,7 +145,7 @@ pub struct SigningSetup {
     pub limits: LimitSettings,
     /// The digests of the cluster's signing policies. The validator may delete all others.
     pub policies: BTreeSet<Digest>,
-    /// The active one; `None` if there is none, and from an earlier release.
+    /// The active one; `None` if there is none.
     pub active_policy: Option<Digest>,
     /// The last change of sets, tenures or withdrawals; 0 if the cluster notes none.
     pub keys_changed_at: LogIndex,
@@ -174,7 +174,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
             name: hello.name.clone(),
             software: hello.software.clone(),
             level: hello.level.0,
-            holdings: hello.holdings.as_ref().map(write_holdings),
+            holdings: Some(write_holdings(&hello.holdings)),
             newest_seal: hello.newest_seal.as_ref().map(encode),
         }),
         FromValidator::StoredUpTo(at) => What::HeldTo(at.0),
@@ -216,7 +216,8 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
             name: check_name(hello.name)?,
             software: check_name(hello.software)?,
             level: FeatureLevel(hello.level),
-            holdings: hello.holdings.as_deref().map(read_holdings).transpose()?,
+            // A validator that is too old to send them must get the refusal of its level, which says what to do.
+            holdings: hello.holdings.as_deref().map(read_holdings).transpose()?.unwrap_or_default(),
             newest_seal: hello
                 .newest_seal
                 .map(|bytes| decode(&bytes, "a certificate that cannot be read"))

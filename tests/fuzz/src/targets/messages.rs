@@ -124,7 +124,7 @@ fn fuzz_messages_of_validators() {
         name: "one".into(),
         software: "0.6.0".into(),
         level: kernel::FeatureLevel::NEWEST,
-        holdings: Some(holdings.clone()),
+        holdings: holdings.clone(),
         newest_seal: None,
     };
     let sent = [

@@ -29,7 +29,7 @@ fn sealed_world() -> World {
 /// The report of a connected validator that has seen all seals.
 fn report(stored: RangeInclusive<u64>, deleted: RangeInclusive<u64>) -> StorageReport {
     let holdings = Holdings { stored: set(stored), deleted: set(deleted), as_of: LogIndex(u64::MAX), withdrawn: None };
-    StorageReport { holdings: Some(holdings), is_connected: true, ..StorageReport::default() }
+    StorageReport { holdings, is_connected: true, ..StorageReport::default() }
 }
 
 fn stores(stored: RangeInclusive<u64>) -> StorageReport {
@@ -53,7 +53,7 @@ fn records_are_scarce_below_a_quorum_of_copies_and_lost_without_any() {
 /// The report of a validator that keeps the first records for a withdrawn set, and stores the rest up to 6.
 fn withholds(last: u64) -> StorageReport {
     let mut report = stores(last + 1..=6);
-    report.holdings.as_mut().unwrap().withdrawn = Some(set(1..=last));
+    report.holdings.withdrawn = Some(set(1..=last));
     report
 }
 
@@ -98,7 +98,7 @@ fn a_validator_that_has_not_reported_may_have_everything() {
 #[test]
 fn a_signature_counts_as_a_copy_until_the_next_report() {
     let mut world = sealed_world();
-    let stale = StorageReport { holdings: Some(Holdings::default()), ..stores(NONE) };
+    let stale = StorageReport { holdings: Holdings::default(), ..stores(NONE) };
     let missing = |world: &World, report: &StorageReport| {
         let copies = count(world, &vec![report.clone(); 4]);
         [1, 4].map(|number| copies.counts_of(&id(&key(number))).unwrap().missing)

@@ -373,7 +373,7 @@ impl Scene {
             let record = RecordSet::of(state.meta.cluster.genesis, 1..=1);
             let stored = if has(AlertCode::RecordsFewCopies) { RecordSet::default() } else { record };
             let is_disk_low = has(AlertCode::ValidatorDiskLow);
-            let holdings = Some(Holdings { stored, ..Holdings::default() });
+            let holdings = Holdings { stored, ..Holdings::default() };
             self.process
                 .storage
                 .insert(node, StorageReport { holdings, is_connected: true, ..StorageReport::default() });

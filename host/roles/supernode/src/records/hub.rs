@@ -269,9 +269,8 @@ impl Hub {
                 if let Some(stream) = self.attached().get_mut(&node) {
                     stream.stored_to = stream.stored_to.max(at);
                 }
-                self.update_report(node, |report| report.stored_to = report.stored_to.max(at));
             }
-            FromValidator::Holdings(holdings) => self.update_report(node, |report| report.holdings = Some(holdings)),
+            FromValidator::Holdings(holdings) => self.update_report(node, |report| report.holdings = holdings),
             FromValidator::EarlierDirectory(envelope) => self.receive_directory(node, &envelope),
             FromValidator::DiskLow(is_low) => self.set_disk_low(node, is_low),
             FromValidator::Alive => {

@@ -23,8 +23,6 @@ const CUT_OFF_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct BatchStream {
     pub(super) server: RecordServer,
     pub(super) node: NodeId,
-    /// `false` for a node of an earlier release, which can verify only whole batches.
-    pub(super) takes_withheld: bool,
     pub(super) out: mpsc::Sender<Result<pb::SealedPart, Status>>,
 }
 
@@ -43,9 +41,7 @@ impl BatchStream {
     async fn send_after(&self, after: LogIndex) -> Result<(), Status> {
         let store = Arc::clone(self.server.sync.stores().current());
         let mut reader = self.server.signer.feed().read_after(after, store);
-        // An earlier release takes the first heartbeat for the end of its catching up, and needs none before it is due.
-        let mut has_caught_up = !self.takes_withheld;
-        let mut has_sent = false;
+        let mut has_caught_up = false;
 
         loop {
             let wait = if has_caught_up || reader.is_behind() { HEARTBEAT_INTERVAL } else { Duration::ZERO };
@@ -68,12 +64,8 @@ impl BatchStream {
 
             self.server.readers.check(self.node).await?;
             for batch in page {
-                if self.can_send(&batch) {
+                if !self.is_withdrawn(&batch) {
                     self.send_batch(SealedBatch::clone(&batch)).await?;
-                    has_sent = true;
-                } else if has_sent && !self.takes_withheld {
-                    // An earlier release passes a gap only at the start of a stream, so it must begin another one.
-                    return Ok(());
                 }
             }
         }
@@ -110,15 +102,8 @@ impl BatchStream {
         self.server.sync.is_withdrawn(&batch.certificate.attestation)
     }
 
-    fn can_send(&self, batch: &SealedBatch) -> bool {
-        let is_readable = self.takes_withheld || batch.records.iter().all(|record| record.whole().is_some());
-        is_readable && !self.is_withdrawn(batch)
-    }
-
     async fn send_batch(&self, mut batch: SealedBatch) -> Result<(), Status> {
-        if self.takes_withheld {
-            batch.withhold_refused();
-        }
+        batch.withhold_refused();
         self.send(&SealedPart::Batch(Box::new(batch))).await
     }
 

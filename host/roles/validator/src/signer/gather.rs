@@ -21,8 +21,8 @@ use super::{AttestError, EvaluationResult, GatherError, SignatureError, Signer};
 
 /// Maximum time that a request for a signature waits for the evaluation of the batch.
 const MAX_ATTEST_WAIT: Duration = Duration::from_secs(10);
-/// If a signer of the quorum gave no time, the collector waits this long for each further answer. Then it seals the
-/// batch without times.
+/// If a signer of the quorum gave an invalid time, the collector waits this long for each further answer. Then it
+/// seals the batch without times.
 const TIME_WAIT: Duration = Duration::from_millis(250);
 
 impl Signer {
@@ -81,7 +81,7 @@ impl Signer {
         // The cluster's time comes from the supers. Only the validator's own clock is a second witness.
         let seen_ms = system_time_ms();
         let time_signature = key.sign(TIME_TYPE, &SignedTime::payload(attestation, ordered_ms, seen_ms));
-        Attested { signature, time: Some(SignedTime { validator: key.id(), seen_ms, signature: time_signature }) }
+        Attested { signature, time: SignedTime { validator: key.id(), seen_ms, signature: time_signature } }
     }
 
     /// Answers another validator's request for a signature. This validator signs only if its own signature table has
@@ -168,7 +168,7 @@ impl Signer {
         let attestation = self.attestation(&batch, root);
         let Attested { signature, time } = self.sign(&attestation, batch.ordered_ms);
         let mut signatures = vec![(self.inner.key.id(), signature)];
-        let mut times = Vec::from_iter(time);
+        let mut times = vec![time];
         self.inner.metrics.signatures.inc();
 
         let request = AttestRequest { signature, attestation: attestation.clone() };
@@ -202,9 +202,9 @@ impl Signer {
                 Ok(Ok(Attested { signature, time })) if attestation.is_signed_by(&node, &signature) => {
                     self.record_attestation(node, &attestation, signature);
                     signatures.push((node, signature));
-                    times.extend(
-                        time.filter(|time| time.validator == node && time.is_valid(&attestation, batch.ordered_ms)),
-                    );
+                    if time.validator == node && time.is_valid(&attestation, batch.ordered_ms) {
+                        times.push(time);
+                    }
                     continue;
                 }
                 Ok(Ok(_)) => {

@@ -230,7 +230,7 @@ impl Work {
     pub(super) fn interrupt(&mut self, interruption: Interruption) {
         match interruption {
             Interruption::Call(status) => {
-                // A super of an earlier release has no such service. The streams to the supers report lost connections.
+                // The streams to the supers report lost connections.
                 tracing::debug!(code = ?status.code(), why = status.message(), "call for statements failed");
                 if status.code() == Code::OutOfRange {
                     self.running = None;

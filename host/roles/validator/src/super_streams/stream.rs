@@ -151,7 +151,7 @@ impl Stream<'_> {
             name: self.streams.name.clone(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
             level: FeatureLevel::NEWEST,
-            holdings: Some(holdings),
+            holdings,
             newest_seal: self.newest_seal(),
         }));
     }

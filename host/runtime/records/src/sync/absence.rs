@@ -2,15 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use config::PeerAddress;
 use kernel::Digest;
 use kernel::records::absence::{Absence, Unsearched};
-use kernel::records::record_set::RecordSet;
 use kernel::records::validators::least_quorum;
 use store::StoreError;
 use wire::records::{Fetched, RecordWithProof};
 
-use super::{AskError, RecordSync, SyncMode};
+use super::{RecordSync, SyncMode};
 
 /// Searches request a newer directory at most this often.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
@@ -57,21 +55,8 @@ impl RecordSync {
     pub fn fetch_stored(&self, digest: Digest) -> Result<Fetched, StoreError> {
         Ok(match self.with_unsearched(|| self.find(digest))? {
             (Some(found), _) => Fetched::Found(Box::new(found)),
-            (None, unsearched) => Fetched::Missing(Some(unsearched)),
+            (None, unsearched) => Fetched::Missing(unsearched),
         })
-    }
-
-    /// What a validator of a release before 0.11.0 cannot search. Its answers do not say that.
-    pub(super) async fn unsearched_on(&self, to: &PeerAddress) -> Result<Unsearched, AskError> {
-        match self.holdings_of(to).await {
-            Ok(holdings) => {
-                let records = self.sealed().union(&holdings.deleted).without(&holdings.stored);
-                Ok(Unsearched { records, deleted: holdings.deleted })
-            }
-            // A release before 0.10.0 does not even say what it stores, so its word counts.
-            Err(AskError::TooOld) => Ok(Unsearched { records: self.given_up(), deleted: RecordSet::default() }),
-            Err(why) => Err(why),
-        }
     }
 
     /// Why a search found nothing more. `answers` are those of the other validators that have answered.

@@ -21,7 +21,6 @@ use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, Fetched, RecordQuery, RecordWithProof, SearchPage};
 
 use super::{AcceptError, RecordSync, random_number};
-use crate::search::span_of;
 
 /// Timeout for a call, in addition to the requested wait. Beside two streams, the slowest line needs 9 s for the largest
 /// record.
@@ -36,8 +35,6 @@ const FIRST_CALLS: usize = 2;
 pub enum AskError {
     #[error("this node knows no other validator")]
     NoValidator,
-    #[error("the validator's release is too old for this request")]
-    TooOld,
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("the validator sent another record")]
@@ -91,7 +88,7 @@ impl RecordSync {
         to: &PeerAddress,
         wait: Duration,
         call: impl FnOnce(KeeperClient<Channel>) -> F,
-    ) -> Result<T, AskError> {
+    ) -> Result<T, CallError> {
         let connection = self.connections.to(to);
         let answer = async {
             let connect = async || self.dialer.connect_paced(to, self.first_window()).await.map(|(channel, _)| channel);
@@ -108,14 +105,11 @@ impl RecordSync {
             Ok(answer)
         };
 
-        match timeout(wait + CALL_TIMEOUT, answer).await.unwrap_or(Err(CallError::Timeout)) {
-            Ok(answer) => Ok(answer),
-            Err(CallError::Status(status)) if status.code() == tonic::Code::Unimplemented => Err(AskError::TooOld),
-            Err(error) => {
-                self.connections.open.lock().remove(&to.key);
-                Err(error.into())
-            }
+        let result = timeout(wait + CALL_TIMEOUT, answer).await.unwrap_or(Err(CallError::Timeout));
+        if result.is_err() {
+            self.connections.open.lock().remove(&to.key);
         }
+        result
     }
 
     /// The other validators with their indexes, beginning with the one that answered last.
@@ -127,10 +121,10 @@ impl RecordSync {
         validators
     }
 
-    pub(super) async fn holdings_of(&self, to: &PeerAddress) -> Result<Holdings, AskError> {
+    pub(super) async fn holdings_of(&self, to: &PeerAddress) -> Result<Holdings, CallError> {
         let request = pb::HoldingsRequest { cluster: self.cluster.to_string() };
         let answer = self.call(to, Duration::ZERO, async |mut client| client.holdings(request).await).await?;
-        Ok(records::read_holdings(&answer.holdings).map_err(CallError::Malformed)?)
+        records::read_holdings(&answer.holdings).map_err(CallError::Malformed)
     }
 
     /// Fetches one record of any incarnation. If the record is not sealed yet, waits up to `wait`.
@@ -170,8 +164,7 @@ impl RecordSync {
                     self.connections.first.store(index, Ordering::Relaxed);
                     return Ok(*found);
                 }
-                Ok(Fetched::Missing(Some(unsearched))) => Ok(unsearched),
-                Ok(Fetched::Missing(None)) => self.unsearched_on(&to).await,
+                Ok(Fetched::Missing(unsearched)) => Ok(unsearched),
                 Err(why) => Err(why),
             });
         }
@@ -211,22 +204,6 @@ impl RecordSync {
         let answer = self.call(to, Duration::ZERO, async |mut client| client.search(request).await).await?;
         let mut page = records::read_search_answer(&answer).map_err(CallError::Malformed)?;
         self.verify(to, &mut page.records, |found| query.accepts(found)).await?;
-
-        // An earlier release calls a page complete although it lacks records that others have deleted.
-        if page.unsearched.is_none() {
-            let mut unsearched = self.unsearched_on(to).await?;
-            let span = span_of(query, &page);
-            if page.is_complete {
-                // Its own deletions are older than the query's period.
-                unsearched.records = unsearched.records.without(&unsearched.deleted);
-            } else if span.clone().intersection(&unsearched.records).is_empty() {
-                // It is behind, or still indexing.
-                unsearched.records = span.clone();
-            }
-
-            page.is_complete &= span.intersection(&unsearched.records).is_empty();
-            page.unsearched = Some(unsearched);
-        }
         Ok(page)
     }
 

@@ -6,17 +6,12 @@ use kernel::LogIndex;
 use kernel::records::record_set::RecordSet;
 
 use super::stream::StreamError;
-use super::{AcceptError, AskError, RecordSync};
+use super::{AcceptError, RecordSync};
 
 impl RecordSync {
     /// The seal after which to follow this validator, if the records up to it may exceed the limits.
     pub(super) async fn skip_backlog(&self, to: &PeerAddress) -> Result<Option<LogIndex>, StreamError> {
-        let offered = match self.holdings_of(to).await {
-            Ok(holdings) => holdings,
-            Err(AskError::Call(error)) => return Err(error.into()),
-            // A release before 0.10.0 can only send everything after a seal.
-            Err(_) => return Ok(None),
-        };
+        let offered = self.holdings_of(to).await?;
 
         let store = self.stores.current();
         let own = store.holdings().map_err(AcceptError::Store)?;

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use wire::records::Wanted;
 
 use super::stream::{StreamEnd, StreamReader};
-use super::{AskError, RecordSync, SyncMode, random_number};
+use super::{RecordSync, SyncMode, random_number};
 
 /// The first wait before a gap is tried again. It doubles up to the limit of the node's role: followers are many.
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -25,8 +25,7 @@ const MAX_FOLLOWER_DELAY: Duration = Duration::from_secs(120);
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Time between two looks at the node's own gaps.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Attempts after a reported gap. The other validators may not have stored that batch yet, and supers of an earlier
-/// release list no sealed records.
+/// Attempts after a reported gap. The other validators may not have stored that batch yet.
 const ATTEMPTS_PER_GAP: u32 = 3;
 /// A gap holds back the streams of newer records for this time, or up to twice as long. Most gaps are filled by then,
 /// and the streams stay in order.
@@ -120,7 +119,7 @@ impl RecordSync {
         self.note_offers(answers.iter().map(|(_, answer)| answer.as_ref().ok()), &withdrawn);
 
         // The directory from before its start does not show a validator what the others have sealed since.
-        let has_answer = answers.iter().any(|(_, answer)| matches!(answer, Ok(_) | Err(AskError::TooOld)));
+        let has_answer = answers.iter().any(|(_, answer)| answer.is_ok());
         let is_informed = has_answer || validators.is_empty() || matches!(self.directory.has_changed(), Ok(true));
 
         answers.rotate_left(random_number().checked_rem(validators.len()).unwrap_or(0));
@@ -128,14 +127,6 @@ impl RecordSync {
         for (to, answer) in answers {
             match answer {
                 Ok(holdings) => has_copied |= self.copy_from(reader, to, &holdings.copies(&withdrawn)).await,
-                // Such a validator can only send everything after a seal. A follower's own stream asks for that.
-                Err(AskError::TooOld) if self.mode == SyncMode::Validator && self.can_store(self.cluster.genesis) => {
-                    let after = *self.feed.complete_to().borrow();
-                    if self.stores.current().newest_seal().is_ok_and(|newest| after < newest) || !has_copied {
-                        reader.read(to, &Wanted::After(after)).await;
-                        has_copied |= reader.has_new;
-                    }
-                }
                 Err(why) => tracing::debug!(validator = %to, why = why.to_string(), "no list of stored records"),
             }
         }

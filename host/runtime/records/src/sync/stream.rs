@@ -23,8 +23,8 @@ use super::{AcceptError, REFUSAL, RecordSync, SyncMode};
 const STREAM_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of sealed batches in one transaction.
 const MAX_BATCHES_PER_WRITE: usize = 16;
-/// A stream has caught up if a batch arrives within this time after its order, ms. A busy validator of an earlier
-/// release gives no other sign of that.
+/// A stream has caught up if a batch arrives within this time after its order, ms. A busy validator sends no
+/// heartbeat that would show it.
 const RECENT_MS: u64 = 1_000;
 /// A follower that is behind checks its backlog whenever it has downloaded its budget divided by this.
 const BACKLOG_DIVISOR: u64 = 8;
@@ -120,7 +120,7 @@ impl<'a> StreamReader<'a> {
     async fn check_backlog(&mut self, to: &PeerAddress, wanted: &Wanted) -> Result<Option<LogIndex>, StreamError> {
         let budget = self.sync.stores.retention().budget_bytes().unwrap_or(u64::MAX);
         let is_due = self.late_bytes.is_none_or(|bytes| bytes >= (budget / BACKLOG_DIVISOR).max(WRITE_BYTES));
-        if !is_due || self.sync.mode != SyncMode::Follower || matches!(wanted, Wanted::Only(_)) {
+        if !is_due || matches!(wanted, Wanted::Only(_)) {
             return Ok(None);
         }
 
@@ -184,7 +184,10 @@ impl<'a> StreamReader<'a> {
             self.late_bytes = self.late_bytes.map(|late| late.saturating_add(bytes));
 
             let is_done = match wanted {
-                Wanted::After(_) => self.store_ordered(batches, has_caught_up).await?,
+                Wanted::After(_) => {
+                    self.store_ordered(batches, has_caught_up).await?;
+                    false
+                }
                 // Older batches would be beyond the limits too.
                 Wanted::Only(_) => self.store(batches).await?.contains(&SealResult::Pruned),
             };
@@ -218,19 +221,14 @@ impl<'a> StreamReader<'a> {
         Ok(results)
     }
 
-    /// Stores batches that came in the order of their seals. Returns whether the stream has done its job, as that of a
-    /// validator has once it has caught up.
-    async fn store_ordered(&mut self, batches: Vec<SealedBatch>, has_caught_up: bool) -> Result<bool, AcceptError> {
+    /// Stores the batches of a follower's stream, which come in the order of their seals.
+    async fn store_ordered(&mut self, batches: Vec<SealedBatch>, has_caught_up: bool) -> Result<(), AcceptError> {
         let sync = self.sync;
         let newest = batches.last().map(|batch| (batch.log_index, batch.ordered_ms));
         self.store(batches).await?;
 
         let now_ms = sync.dialer.known.time().now_ms();
         let is_current = has_caught_up || newest.is_some_and(|(_, ordered_ms)| now_ms.abs_diff(ordered_ms) < RECENT_MS);
-        if sync.mode == SyncMode::Validator {
-            return Ok(is_current);
-        }
-
         if is_current {
             self.late_bytes = Some(0);
         }
@@ -242,6 +240,6 @@ impl<'a> StreamReader<'a> {
         let until_ms = if has_caught_up { Some(now_ms) } else { newest.map(|(_, ordered_ms)| ordered_ms) };
         state.current_until_ms = state.current_until_ms.max(until_ms);
         state.is_current |= is_current;
-        Ok(false)
+        Ok(())
     }
 }

@@ -33,8 +33,7 @@ impl Hub {
         let (connected_at, set) =
             self.inner.group.read(|state| (state.meta.records.sealed_at, state.validators.keys()));
         let holdings = hello.holdings.clone();
-        let stored_to = hello.stored_up_to;
-        let report = StorageReport { holdings, stored_to, connected_at, is_connected: true };
+        let report = StorageReport { holdings, connected_at, is_connected: true };
 
         let mut storage = self.inner.storage.lock();
         storage.retain(|known, _| set.contains(known));
@@ -107,8 +106,8 @@ impl Hub {
             return;
         }
 
-        let stored_by = |storage: &ValidatorStorage| Some(storage.report.holdings.as_ref()?.stored.clone());
-        let stored: Vec<_> = self.inner.storage.lock().values().filter_map(stored_by).collect();
+        let stored: Vec<_> =
+            self.inner.storage.lock().values().map(|storage| storage.report.holdings.stored.clone()).collect();
 
         let mut attached = self.attached();
         self.inner.group.read(|state| {
