@@ -41,10 +41,6 @@ pub enum RejoinError {
     Decisions(Missed),
     #[error("this super's history does not reach back to the restored state, so its files may have later decisions")]
     ShortHistory,
-    #[error(
-        "the restored super runs a release before 0.11.0, and cannot report which decisions of these files it lacks"
-    )]
-    OldRelease,
     #[error("this super's files cannot be compared with the restored cluster: {0}")]
     Unreadable(#[from] StoreError),
     #[error("the data folder cannot be replaced: {0}")]
@@ -74,7 +70,6 @@ impl RejoinError {
                  payouts and points, and lists the changes to repeat. Then start that super, and rejoin the others. \
                  To give them up, run `pingward cluster rejoin --force`"
             }
-            Self::OldRelease => "upgrade that super first. If its files were the newest ones, add --force instead",
             Self::Unreadable(_) => "`pingward doctor` checks the files. To set them aside unread, add --force",
             Self::Folder(_) => "if it is a mount point, name another node.data_dir in the config, and run this again",
         }
@@ -160,9 +155,6 @@ impl OwnFiles {
 /// Fails unless the cluster is known to have all decisions of the files. Returns the number of rounds that it lacks.
 fn check_files(stopped: Result<Option<StoppedSuper>, StoreError>, cluster: &RestoredGroup) -> Result<u64, RejoinError> {
     let Some(stopped) = stopped? else { return Ok(0) };
-    if cluster.log_ends.is_empty() {
-        return Err(RejoinError::OldRelease);
-    }
 
     // Payouts need no history, so the refusal names them even if the other decisions are unknown.
     let replayed = stopped.missed_by(&cluster.log_ends)?;
