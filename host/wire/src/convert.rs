@@ -198,7 +198,8 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
             public_url: welcome.public_url.unwrap_or_default(),
-            answers_goodbye: welcome.answers_goodbye,
+            // Without it, a follower may close its stream before the answer.
+            answers_goodbye: true,
         }),
         ToFollower::Refused(RefusalMessage { refusal: why, retry_ms }) => {
             SuperWhat::Refusal(pb::Refusal { why: Some(write_refusal(why)), retry_ms: retry_ms.unwrap_or(0) })
@@ -239,7 +240,6 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
         // A follower must not lose its super over a link, so an invalid one is dropped.
         public_url: Some(welcome.public_url).filter(|url| !url.is_empty() && is_printable(url, TEXT_BYTES)),
-        answers_goodbye: welcome.answers_goodbye,
     })
 }
 
@@ -314,7 +314,7 @@ pub fn read_admission(why: &pb::refusal::Malformed) -> Result<Option<AdmissionEr
     }))
 }
 
-/// Writes why a key may not be a member, so that an earlier release shows the text.
+/// Writes why a key may not be a member, with a text for followers that do not read `admission`.
 pub fn write_admission(error: AdmissionError) -> pb::refusal::Malformed {
     let (admission, replaced_by) = match error {
         AdmissionError::NotInvited => (Admission::NotInvited, Vec::new()),
@@ -410,7 +410,8 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         Presence::Down => pb::Presence::Down,
     };
 
-    // Followers of 0.13.0 drop a cause that they do not know, and then miss the next warning.
+    // The certificate has fields of its own: a follower that drops a cause which it does not know would miss the next
+    // warning.
     let certificate = own.warning.as_ref().and_then(|warning| warning.certificate.clone());
     let warning = own.warning.and_then(Warning::without_certificate);
 

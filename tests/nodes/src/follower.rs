@@ -101,15 +101,7 @@ async fn start_stub() -> StubSuper {
 
 #[tokio::test]
 async fn a_follower_attaches_answers_and_says_goodbye() {
-    attach_answer_and_say_goodbye(start_stub().await).await;
-}
-
-#[tokio::test]
-async fn a_follower_uses_grpc_with_an_earlier_release() {
-    attach_answer_and_say_goodbye(StubSuper::with_grpc_only().await).await;
-}
-
-async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
+    let mut stub = start_stub().await;
     let settings = settings(2, stub.peer(Some(stub.key.id())));
     let time = settings.known.time().clone();
     let mut follower = start(settings);
@@ -136,7 +128,7 @@ async fn attach_answer_and_say_goodbye(mut stub: StubSuper) {
     assert!(time.now_ms() >= CLUSTER_TIME_MS);
 
     follower.stop.cancel();
-    assert_eq!(stub.message().await, FromFollower::Goodbye);
+    stub.accept_goodbye(&attach.out).await;
     assert_eq!(stub.detached().await, attach.stream);
     in_time(follower.task).await.unwrap().unwrap();
     drop(attach.out);
@@ -148,7 +140,7 @@ async fn a_goodbye_without_an_answer_is_retried_in_a_hello() {
     let mut stub = start_stub().await;
     let mut follower = start(settings(2, stub.peer(None)));
     let attach = stub.hello().await;
-    attach.answer.send(Ok(Welcome { answers_goodbye: true, backoff_cap_ms: 15_000, ..welcome() })).unwrap();
+    attach.answer.send(Ok(Welcome { backoff_cap_ms: 15_000, ..welcome() })).unwrap();
     follower.wait_for_view(FollowerView::is_attached).await;
 
     follower.stop.cancel();
@@ -243,6 +235,19 @@ async fn a_super_with_another_key_than_the_pinned_one_is_refused() {
 }
 
 #[tokio::test]
+async fn a_follower_reports_a_peer_that_is_not_a_super_and_sends_it_no_hello() {
+    let stub = StubSuper::of_another_role().await;
+    let mut follower = start(settings(2, stub.peer(None)));
+
+    let why = follower.wait_for_view(|view| view.failed.is_some()).await.failed.unwrap();
+    assert!(why.contains(&format!("{} is not a super", stub.address)) && why.contains("cluster.supers"), "{why}");
+
+    follower.stop.cancel();
+    in_time(follower.task).await.unwrap().unwrap();
+    stub.stop_without_events().await;
+}
+
+#[tokio::test]
 async fn the_first_key_seen_at_an_address_stays_pinned() {
     let mut first = start_stub().await;
     let dir = tempfile::tempdir().unwrap();
@@ -256,7 +261,7 @@ async fn the_first_key_seen_at_an_address_stays_pinned() {
     assert_eq!(view.supers[0].key, Some(first.key.id()));
 
     follower.stop.cancel();
-    first.message().await;
+    first.accept_goodbye(&attached.out).await;
     first.detached().await;
     in_time(follower.task).await.unwrap().unwrap();
     drop(attached);

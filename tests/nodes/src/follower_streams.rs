@@ -71,6 +71,7 @@ impl Encoder for RawCodec {
 
 #[derive(Clone, Copy)]
 enum Transport {
+    /// Supers offer it to people who write their own follower.
     Grpc,
     Direct,
 }
@@ -130,8 +131,7 @@ impl Client {
             }
             Transport::Direct => {
                 let dialled = dial::dial_for_stream(&key, &known, &network_faults, &peer, local, within);
-                let (connection, _) = in_time(Box::pin(dialled)).await.unwrap();
-                let dial::SuperConnection::Direct(tls) = connection else { panic!("no direct connection") };
+                let (tls, _) = in_time(Box::pin(dialled)).await.unwrap();
 
                 let (reads, writes) = tokio::io::split(tls);
                 let (to, messages) = mpsc::channel(4);

@@ -38,6 +38,7 @@ mod config_file;
 mod http;
 mod keys;
 mod large_messages;
+mod own_follower;
 mod policies;
 mod records;
 mod statements;

@@ -8,9 +8,10 @@ use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::NodeId;
 use net::call::CallError;
-use net::dial::{DialError, Dialer, LocalEndpoint, SuperConnection};
+use net::dial::{DialError, Dialer, LocalEndpoint};
 use net::platform::{self, Platform};
 use tokio::time::Instant;
+use wire::Io;
 
 /// This machine, except that it never sleeps. A follower would otherwise reconnect after a pause of the test.
 #[derive(Debug)]
@@ -48,7 +49,7 @@ impl Platform for SteadyPlatform {
         to: &'a PeerAddress,
         from: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(SuperConnection, NodeId), DialError>> {
+    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>> {
         self.system.dial_for_stream(dialer, to, from, within)
     }
 

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use wire::message::{FromFollower, Ping, Welcome};
+use wire::message::{FromFollower, GoodbyeAnswer, Ping, ToFollower, Welcome};
 
 /// A test fails if it waits longer than this.
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -48,8 +48,8 @@ impl StubSuper {
         Self::serve(listener, seed, limits, tls::super_config)
     }
 
-    /// A super of a release without direct connections.
-    pub async fn with_grpc_only() -> Self {
+    /// Has the TLS settings of a validator or bootstrap node.
+    pub async fn of_another_role() -> Self {
         Self::serve(TcpListener::bind("127.0.0.1:0").await.unwrap(), 1, Limits::GRPC, tls::server_config)
     }
 
@@ -113,6 +113,12 @@ impl StubSuper {
         message
     }
 
+    /// Expects a goodbye, and accepts it on the stream of `out`.
+    pub async fn accept_goodbye(&mut self, out: &FollowerSender) {
+        assert_eq!(self.message().await, FromFollower::Goodbye);
+        out.send(ToFollower::Goodbye(GoodbyeAnswer::Accepted)).unwrap();
+    }
+
     /// Expects the end of a stream.
     pub async fn detached(&mut self) -> StreamId {
         let FollowerEvent::Detached { stream, .. } = self.next_event().await else { panic!("not the end of a stream") };
@@ -149,7 +155,7 @@ pub(crate) fn welcome() -> Welcome {
         reconnect_spread_ms: 1,
         backoff_cap_ms: 500,
         supers: Vec::new(),
-        observers: 0,
+        observers: 2,
         validator_set_version: 0,
         had_validators: false,
         keys_changed_at: kernel::LogIndex(0),
@@ -157,7 +163,6 @@ pub(crate) fn welcome() -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
-        answers_goodbye: false,
     }
 }
 

@@ -61,7 +61,7 @@ pub struct SuperLoad {
 /// Why a follower sends a hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intent {
-    /// It wants to attach. Followers of earlier releases say no more.
+    /// It wants to attach, and says no more. The intent is optional for people who write their own follower.
     Attach,
     /// It wants to attach, and has no super.
     First,
@@ -147,7 +147,7 @@ impl SuperLoad {
     pub fn refusal_message(&self, refusal: HelloRejection) -> RefusalMessage {
         let rounds_ms = self.interval_ms.saturating_mul(RETRY_ROUNDS).min(MAX_RETRY_MS);
         let load_ms = self.excluded_members.saturating_mul(HANDSHAKE_US * RETRY_CPU_DIVISOR / 1_000) / self.cores;
-        // Earlier releases do not know that these refusals are meant to last, and would retry every other round.
+        // A follower may not know that these refusals are meant to last, and would retry every other round.
         let is_lasting =
             matches!(refusal, HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_)));
         let retry_ms =

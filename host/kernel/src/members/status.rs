@@ -28,7 +28,7 @@ pub struct FollowerStatus {
     pub checks: Option<OwnChecks>,
     /// Its active or next maintenance window.
     pub maintenance: Option<Window>,
-    /// `None` from a super of an earlier release.
+    /// `None` = not reported.
     pub state: Option<Box<StateReport>>,
 }
 
@@ -70,7 +70,7 @@ pub struct CheckLine {
     /// The super's name.
     pub observer: String,
     pub outcome: CheckOutcome,
-    /// The code of the reason; 0 = none, or the super runs an older release.
+    /// The code of the reason; 0 = none.
     pub reason: u16,
     /// The reason with value and limit; may be empty.
     pub text: String,

@@ -35,7 +35,7 @@ crate::named_enum! {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
     pub text: String,
-    /// Empty if the super runs an older release.
+    /// A follower leaves out the causes that its release does not know.
     pub causes: Vec<WarningCause>,
     /// The part about a certificate. Its text is the end of `text`.
     pub certificate: Option<Box<CertificateWarning>>,

@@ -27,7 +27,7 @@ pub struct Welcome {
     pub backoff_cap_ms: u64,
     /// The supers of the group, at most one for each seat.
     pub supers: Vec<SuperAddress>,
-    /// Number of supers that a follower connects to; 0 = not reported.
+    /// Number of supers that a follower connects to.
     pub observers: u32,
     /// Version of the set of validators; 0 = there never was one.
     pub validator_set_version: u64,
@@ -43,8 +43,6 @@ pub struct Welcome {
     pub time_ms: Option<u64>,
     /// The URL of this super's REST API and console; `None` = it announces none. Check it before it becomes a link.
     pub public_url: Option<String>,
-    /// Whether the super answers a goodbye. Those of earlier releases do not.
-    pub answers_goodbye: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -173,7 +171,6 @@ impl State {
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
             public_url,
-            answers_goodbye: true,
         }
     }
 }

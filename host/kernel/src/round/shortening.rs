@@ -4,7 +4,7 @@
 //!
 //! - A follower without a super may wait for minutes before it dials again, and no welcome can reach it. So its absence
 //!   is excused until those waits have ended.
-//! - A follower reconnects after three intervals without a ping. Up to release 0.13.0, it applies a new interval to the time
+//! - A follower reconnects after three intervals without a ping. The protocol lets it apply a new interval to the time
 //!   since its last ping, which may be an hour ago. So welcomes announce the shorter interval only after the first short
 //!   round, in which each super has pinged the follower.
 //!

@@ -165,7 +165,6 @@ async fn ask(dialer: &Dialer, supers: &[PeerAddress], report: Report) -> Option<
                 return Some(history);
             }
             Ok(_) => is_retry_useless = false,
-            Err(CallError::Status(status)) if status.code() == Code::Unimplemented => {}
             // A key that was refused from its first hello is no member, and has no history.
             Err(CallError::Status(status))
                 if status.code() == Code::PermissionDenied && report.refused_as.is_some() => {}

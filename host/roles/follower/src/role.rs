@@ -190,7 +190,7 @@ impl FollowerView {
         NodeState::of_refusal(&self.refused.as_ref()?.refusal)
     }
 
-    /// Its state as the supers have reported it; empty if they run an earlier release.
+    /// Its state as the supers have reported it.
     pub fn state(&self) -> StateView {
         let refusal = self.refused.as_ref().map(|refused| format!("is refused: {}", refused.explanation.what));
         if let Some(state) = self.refused_as() {

@@ -1,8 +1,8 @@
 //! Supers, validators and bootstrap nodes announce themselves to all supers, so that every super can list them with
 //! their version and REST address. Followers send the same data in their hello.
 //!
-//! An announcement is part of a request for the directory. Supers of older releases ignore it. It is only shown, so
-//! nothing depends on it, and it is not replicated.
+//! An announcement is part of a request for the directory. It is only shown, so nothing depends on it, and it is not
+//! replicated.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

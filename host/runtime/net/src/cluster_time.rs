@@ -62,7 +62,7 @@ mod tests {
         let time = ClusterTime::default();
         let mut headers = HeaderMap::new();
         time.update_from(&MetadataMap::from_headers(headers.clone()));
-        assert!(time.last.lock().is_none(), "an older super sends no time");
+        assert!(time.last.lock().is_none(), "a super that may lag sends no time");
         let far = 1 << 50;
         add_header(far, &mut headers);
         time.clone().update_from(&MetadataMap::from_headers(headers));

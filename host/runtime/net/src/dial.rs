@@ -88,6 +88,12 @@ pub enum DialError {
     /// A TLS problem of this node.
     #[error(transparent)]
     Tls(#[from] TlsError),
+    /// The node accepts no direct connection, so it has another role.
+    #[error("the node at {address} is not a super; put the address of a super into cluster.supers")]
+    NotASuper {
+        /// The node's `host:port`.
+        address: String,
+    },
     /// The peer does not speak gRPC.
     #[error("{address} does not speak gRPC; is that its listen.grpc?")]
     Grpc {
@@ -117,15 +123,7 @@ pub fn dial<'a>(
 /// A TLS connection to another node.
 type TlsConnection = TlsStream<Box<dyn Io>>;
 
-/// The connection for a follower's stream.
-pub enum SuperConnection {
-    /// A [direct connection](crate::frames).
-    Direct(Box<dyn Io>),
-    /// The peer offers only gRPC: it runs an earlier release, or is no super.
-    Grpc(Channel),
-}
-
-/// Like [`dial`], for a follower's stream.
+/// Like [`dial`], but opens a [direct connection](crate::frames) for a follower's stream.
 pub async fn dial_for_stream(
     key: &NodeKey,
     known: &KnownPeers,
@@ -133,13 +131,15 @@ pub async fn dial_for_stream(
     to: &PeerAddress,
     from: LocalEndpoint,
     within: Duration,
-) -> Result<(SuperConnection, NodeId), DialError> {
+) -> Result<(Box<dyn Io>, NodeId), DialError> {
     let socket = open_tcp(to, from, within).await?;
     let (stream, presented) = open_tls(key, known, network_faults, to, socket, within, ClientTls::offer_direct).await?;
-    if tls::is_direct(stream.get_ref().1) {
-        return Ok((SuperConnection::Direct(stream), presented));
+    if !tls::is_direct(stream.get_ref().1) {
+        return Err(DialError::NotASuper { address: host_port(to) });
     }
-    Ok((SuperConnection::Grpc(open_channel(stream, to, Window::LARGEST).await?), presented))
+
+    let connection: Box<dyn Io> = stream;
+    Ok((connection, presented))
 }
 
 async fn open_tls(

@@ -54,7 +54,7 @@ struct KnownData {
     /// The incarnations that this node has left, and their ancestors, as `id#genesis`, the latest last.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     earlier: Vec<String>,
-    /// Whether `earlier` has the ancestors of `cluster`. The welcome of a super before 0.13.0 does not name them.
+    /// Whether `earlier` has the ancestors of `cluster`. Files from before release 0.13.0 lack them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     knows_ancestors: bool,
     /// The key of each address, by `host:port`.

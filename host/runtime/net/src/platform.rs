@@ -10,11 +10,11 @@ use config::PeerAddress;
 use futures_util::future::BoxFuture;
 use kernel::NodeId;
 use wire::pb::intake_client::IntakeClient;
-use wire::{pb, records};
+use wire::{Io, pb, records};
 
 use crate::call::{CallError, answer_within};
 use crate::cluster_time::system_time_ms;
-use crate::dial::{self, DialError, Dialer, LocalEndpoint, SuperConnection};
+use crate::dial::{self, DialError, Dialer, LocalEndpoint};
 use crate::pace::Window;
 
 /// A request for the directory fails if nothing arrives for this time.
@@ -43,7 +43,7 @@ pub trait Platform: Debug + Send + Sync {
         to: &'a PeerAddress,
         from: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(SuperConnection, NodeId), DialError>>;
+    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>>;
 
     /// Asks a node for the signed directory of a cluster. Returns it unchecked, with the key of that node.
     fn request_directory<'a>(
@@ -91,7 +91,7 @@ impl Platform for System {
         to: &'a PeerAddress,
         from: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(SuperConnection, NodeId), DialError>> {
+    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>> {
         Box::pin(dial::dial_for_stream(&dialer.key, &dialer.known, &dialer.network_faults, to, from, within))
     }
 

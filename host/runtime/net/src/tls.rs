@@ -98,7 +98,8 @@ impl ClientTls {
         Ok(Self { config: Arc::new(config), name, verifier })
     }
 
-    /// Offers a [direct connection](crate::frames) beside HTTP/2.
+    /// Offers a [direct connection](crate::frames). HTTP/2 stays on offer, so that a node of another role completes the
+    /// handshake, and the caller can report that it is not a super.
     pub fn offer_direct(&mut self) {
         Arc::make_mut(&mut self.config).alpn_protocols.insert(0, wire::frames::ALPN.to_vec());
     }
@@ -316,15 +317,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_of_earlier_releases_connect_in_both_directions() {
+    async fn a_peer_with_only_classic_key_exchanges_connects_in_both_directions() {
         use aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519};
 
         let key = NodeKey::from_seed(&[1; 32]);
         let our_server = server_config(&key).unwrap();
         let our_client = ClientTls::new(&key, None).unwrap().config;
 
-        let releases = [("0.10.0", vec![SECP384R1, X25519, SECP256R1]), ("0.11.0", vec![X25519, SECP256R1])];
-        for (release, kx_groups) in releases {
+        for kx_groups in [vec![SECP384R1, X25519, SECP256R1], vec![X25519, SECP256R1]] {
             let best = kx_groups[0].name();
             let algorithms = Arc::new(CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() });
             let their_client = ClientConfig::builder_with_provider(Arc::clone(&algorithms))
@@ -339,8 +339,8 @@ mod tests {
                 .with_client_cert_verifier(Arc::new(KeyVerifier::new(None)))
                 .with_cert_resolver(Arc::clone(&our_server.cert_resolver));
 
-            assert_eq!(exchange(Arc::clone(&our_server), Arc::new(their_client)).await.0, best, "from {release}");
-            assert_eq!(exchange(Arc::new(their_server), Arc::clone(&our_client)).await.0, best, "to {release}");
+            assert_eq!(exchange(Arc::clone(&our_server), Arc::new(their_client)).await.0, best, "from the peer");
+            assert_eq!(exchange(Arc::new(their_server), Arc::clone(&our_client)).await.0, best, "to the peer");
         }
     }
 

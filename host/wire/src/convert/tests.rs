@@ -226,7 +226,6 @@ fn a_welcome() -> impl Strategy<Value = Welcome> {
             policies,
             time_ms: Some(a).filter(|ms| *ms > 0),
             public_url: has_leader.then(|| "https://ward.example.org".into()),
-            answers_goodbye: has_leader,
         },
     )
 }
@@ -403,8 +402,8 @@ fn invalid_policies_are_malformed_with_a_reason() {
 }
 
 #[test]
-fn policies_of_older_and_newer_releases_do_not_end_the_stream() {
-    assert_eq!(read_policies(None), Ok(None), "a release that does not send policies");
+fn absent_or_unknown_policies_do_not_end_the_stream() {
+    assert_eq!(read_policies(None), Ok(None));
 
     let unknown = pb::SlotPolicies { slot: 77, ..one_slot() };
     let scheduled = pb::ScheduledPolicy { policy: None, round: 12, kind: 77 };
@@ -500,7 +499,6 @@ fn the_encoding_is_stable() {
         policies: None,
         time_ms: None,
         public_url: None,
-        answers_goodbye: false,
     };
 
     let policy = |seed, name: &str| PolicyName { digest: Digest([seed; 32]), name: name.into(), version: "1".into() };
@@ -518,15 +516,15 @@ fn the_encoding_is_stable() {
     for (message, hex) in [
         (
             ToFollower::Welcome(welcome),
-            format!("0a83010a24{cluster}1220{KEY}18e80720fa01280330e80738dc0b42270a20{KEY}1203613a3148025807"),
+            format!("0a85010a24{cluster}1220{KEY}18e80720fa01280330e80738dc0b42270a20{KEY}1203613a31480258077001"),
         ),
         (
             ToFollower::Welcome(welcome_with_policies),
             format!(
-                "0ac3010a24{cluster}1220{KEY}18e80720fa01280330e80738dc0b48025267\
+                "0ac5010a24{cluster}1220{KEY}18e80720fa01280330e80738dc0b48025267\
                  08ac02100a1a0208011a5c0802\
                  12280a20{active}1201621a0131\
-                 1a2e0a280a20{scheduled}1201731a0131100c18025807"
+                 1a2e0a280a20{scheduled}1201731a0131100c180258077001"
             ),
         ),
         (
@@ -575,7 +573,7 @@ fn addresses_travel_beside_the_texts_of_a_status() {
 }
 
 #[test]
-fn a_certificate_changes_no_field_that_older_followers_read() {
+fn a_warning_about_a_certificate_changes_only_its_own_fields() {
     let good = pb::Own { standing: pb::Standing::Good.into(), ..Default::default() };
     let status = |warning| FollowerStatus { warning, ..read_status(good.clone(), key()).unwrap() };
     let certificate = Warning::about_certificate(7, "it expires; renew it".into());

@@ -93,7 +93,6 @@ fn fuzz_frames_of_supers() {
         policies: None,
         time_ms: Some(1_767_225_600_000),
         public_url: None,
-        answers_goodbye: false,
     };
     let sent = [ToFollower::Welcome(welcome), ToFollower::Ping(PING), ToFollower::Pong { nonce: 7 }, ToFollower::Alive];
     let frame = |message| pb::SuperFrame { message: Some(convert::write_super_message(message)), time_ms: Some(300) };

@@ -13,11 +13,11 @@ use config::PeerAddress;
 use kernel::NodeId;
 use kernel::base::random::Random;
 use net::call::CallError;
-use net::dial::{self, DIAL_TIMEOUT, DialError, Dialer, LocalEndpoint, SuperConnection};
+use net::dial::{self, DIAL_TIMEOUT, DialError, Dialer, LocalEndpoint};
 use net::platform::{DIRECTORY_TIMEOUT, Platform};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout};
-use wire::{convert, frames, pb};
+use wire::{Io, convert, frames, pb};
 
 use crate::net::{FollowerMessage, SuperMessage, id_at};
 use crate::raft::Id;
@@ -145,10 +145,11 @@ impl Platform for Machine {
         to: &'a PeerAddress,
         _: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(SuperConnection, NodeId), DialError>> {
+    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>> {
         Box::pin(async move {
             let (connection, key) = self.connect(dialer, to, within).await?;
-            Ok((SuperConnection::Direct(Box::new(connection)), key))
+            let connection: Box<dyn Io> = Box::new(connection);
+            Ok((connection, key))
         })
     }
 

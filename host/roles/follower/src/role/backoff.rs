@@ -69,9 +69,12 @@ impl Backoff {
     /// on the end of a ban, because an operator may lift the ban earlier.
     pub fn after_refusal(&mut self, refused: &RefusalMessage, rng: &mut Random) -> Duration {
         let least = match (&refused.refusal, refused.retry_ms) {
-            (HelloRejection::Busy { retry_ms } | HelloRejection::SlowDown { retry_ms }, _) => *retry_ms,
-            // Supers of release 0.1.0 may send no time.
-            (HelloRejection::Full { retry_ms, .. }, _) => (*retry_ms).max(OPERATOR_WAIT_MS),
+            (
+                HelloRejection::Busy { retry_ms }
+                | HelloRejection::SlowDown { retry_ms }
+                | HelloRejection::Full { retry_ms, .. },
+                _,
+            ) => *retry_ms,
             // These refusals are meant to last. The follower keeps running to show them on its page.
             (HelloRejection::NotAdmitted(AdmissionError::Expelled | AdmissionError::Replaced(_)), _) => REFUSED_WAIT_MS,
             (_, retry_ms) => {
@@ -114,7 +117,7 @@ mod tests {
             reconnect_spread_ms,
             backoff_cap_ms,
             supers: Vec::new(),
-            observers: 0,
+            observers: 2,
             validator_set_version: 0,
             had_validators: false,
             keys_changed_at: kernel::LogIndex(0),
@@ -122,7 +125,6 @@ mod tests {
             policies: None,
             time_ms: None,
             public_url: None,
-            answers_goodbye: false,
         }
     }
 
@@ -213,8 +215,5 @@ mod tests {
             let wait = backoff.after_refusal(&refusal, &mut rng).as_millis() as u64;
             assert!((100_000..=111_000).contains(&wait), "{wait}");
         }
-
-        let without_wait = HelloRejection::Full { what: String::new(), retry_ms: 0 }.into();
-        assert!(backoff.after_refusal(&without_wait, &mut rng) >= Duration::from_millis(OPERATOR_WAIT_MS));
     }
 }

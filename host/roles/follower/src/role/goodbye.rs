@@ -25,8 +25,6 @@ enum Progress {
     #[default]
     Needless,
     Unanswered,
-    /// A super of an earlier release has read it.
-    Read,
     OverLimit,
     Accepted,
 }
@@ -56,19 +54,14 @@ impl Goodbye {
 }
 
 /// Says goodbye on an open stream. Waits for the answer on this or another one, but leaves time for other supers.
-pub async fn say_on_stream(
-    shared: &SharedState,
-    out: mpsc::Sender<pb::FromFollower>,
-    inbound: &mut Transport,
-    is_answered: bool,
-) {
+pub async fn say_on_stream(shared: &SharedState, out: &mpsc::Sender<pb::FromFollower>, inbound: &mut Transport) {
     let mut progress = shared.goodbye.0.subscribe();
     tokio::select! {
         biased;
-        said = timeout(shared.waits().goodbye() / 2, say(shared, out, inbound, is_answered)) => {
+        said = timeout(shared.waits().goodbye() / 2, say(shared, out, inbound)) => {
             shared.goodbye.advance(said.ok().flatten().unwrap_or(Progress::Unanswered));
         }
-        _ = progress.wait_for(|progress| *progress > Progress::Read) => {}
+        _ = progress.wait_for(|progress| *progress > Progress::Unanswered) => {}
     }
 }
 
@@ -93,7 +86,6 @@ pub async fn finish(shared: &SharedState, stopped: Instant) {
     match progress {
         Progress::Needless => {}
         Progress::Accepted => tracing::info!("said goodbye; this node leaves the queue without a strike"),
-        Progress::Read => tracing::info!("said goodbye; the super's release does not confirm that it took effect"),
         Progress::OverLimit => tracing::warn!(
             cure = "start the node again soon, or run `pingward maintenance declare`",
             "goodbye rejected: this node has used up its goodbyes for 24 hours, so its absence counts"
@@ -127,14 +119,13 @@ async fn say_in_hello(shared: &SharedState, to: &PeerAddress) -> Option<Progress
 
     let (out, outbound) = mpsc::channel(2);
     out.try_send(convert::write_follower_message(FromFollower::Hello(hello(shared, port, Intent::Leave)))?).ok()?;
-    let mut inbound = Transport::open(connection, outbound, settings.known.time()).await.ok()?;
+    let mut inbound = Transport::open(connection, outbound, settings.known.time());
 
     let first = timeout(within, inbound.message()).await.ok()?.ok()??;
     match convert::read_super_message(first, settings.key.id()).ok()? {
         ToFollower::Goodbye(answer) => Some(answer.into()),
-        // A super of an earlier release takes the hello for an ordinary one.
-        ToFollower::Welcome(welcome) => say(shared, out, &mut inbound, welcome.answers_goodbye).await,
-        ToFollower::Refused(_)
+        ToFollower::Welcome(_)
+        | ToFollower::Refused(_)
         | ToFollower::Ping(_)
         | ToFollower::Pong { .. }
         | ToFollower::Status(_)
@@ -142,20 +133,13 @@ async fn say_in_hello(shared: &SharedState, to: &PeerAddress) -> Option<Progress
     }
 }
 
-/// Sends the goodbye; `None` if the stream fails. `is_answered`: whether this super answers goodbyes.
-async fn say(
-    shared: &SharedState,
-    out: mpsc::Sender<pb::FromFollower>,
-    inbound: &mut Transport,
-    is_answered: bool,
-) -> Option<Progress> {
+/// Sends the goodbye; `None` if the stream ends without an answer.
+async fn say(shared: &SharedState, out: &mpsc::Sender<pb::FromFollower>, inbound: &mut Transport) -> Option<Progress> {
     out.try_send(convert::write_follower_message(FromFollower::Goodbye)?).ok()?;
-    // A super that sends no answer ends the stream when it has read to the end.
-    let _open = is_answered.then_some(out);
     while let Some(message) = inbound.message().await.ok()? {
         if let Ok(ToFollower::Goodbye(answer)) = convert::read_super_message(message, shared.settings.key.id()) {
             return Some(answer.into());
         }
     }
-    if is_answered { None } else { Some(Progress::Read) }
+    None
 }

@@ -184,10 +184,8 @@ impl SuperSelector {
     /// Handles a super's welcome, and stores the waits that it requests.
     pub fn handle_welcome(&mut self, to: &PeerAddress, welcome: &Welcome) {
         self.backoff.reset(welcome);
-        // Supers of an earlier release do not send the number.
-        if welcome.observers > 0 {
-            self.observers = usize::try_from(welcome.observers).unwrap_or(usize::MAX);
-        }
+        // With 0, the follower would never dial again, and no later welcome could correct the number.
+        self.observers = usize::try_from(welcome.observers).unwrap_or(usize::MAX).max(1);
 
         self.has_restore_offer = false;
         for row in &mut self.rows {

@@ -7,7 +7,7 @@ use kernel::base::format::format_duration;
 use kernel::round::Presence;
 use kernel::{ClusterId, Genesis, NodeId, RoundId, Standing};
 use net::dial;
-use net::dial::{DialError, SuperConnection};
+use net::dial::DialError;
 use net::joining::token::{read_invitation, remove_token};
 use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
 use tokio::sync::mpsc;
@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep_until, timeout};
 use wire::message::{
     FollowerStatus, FromFollower, Hello, Intent, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
 };
-use wire::{convert, pb, version};
+use wire::{Io, convert, pb, version};
 
 use super::absence::PauseDetector;
 use super::link::SharedState;
-use super::transport::{Transport, TransportError};
+use super::transport::Transport;
 use super::waits::Waits;
 use super::{goodbye, messages};
 use crate::checks;
@@ -71,32 +71,21 @@ pub enum StreamEnd {
 }
 
 /// Sends hello on a connection and answers pings until the stream ends. `key` is the key that the super has proved.
-pub async fn run(
-    shared: &SharedState,
-    to: &PeerAddress,
-    key: NodeId,
-    connection: SuperConnection,
-    port: u16,
-) -> StreamEnd {
+pub async fn run(shared: &SharedState, to: &PeerAddress, key: NodeId, connection: Box<dyn Io>, port: u16) -> StreamEnd {
     let lost = |why: String| StreamEnd::Lost { why, welcomed: false };
     let (out, outbound) = mpsc::channel(OUTBOUND_CAPACITY);
-    let mut stream =
-        SuperStream { shared, to, key, is_welcomed: false, answers_goodbye: false, waits: shared.waits(), out };
+    let mut stream = SuperStream { shared, to, key, is_welcomed: false, waits: shared.waits(), out };
     let intent = if shared.view.borrow().is_attached() { Intent::Additional } else { Intent::First };
     stream.send(FromFollower::Hello(hello(shared, port, intent)));
 
-    let opening = async {
-        let mut inbound = Transport::open(connection, outbound, shared.settings.known.time()).await?;
-        let first = inbound.message().await?;
-        Ok::<_, TransportError>((inbound, first))
-    };
+    let mut inbound = Transport::open(connection, outbound, shared.settings.known.time());
     let has_others = shared.lock_selector().has_others();
     let stalls = shared.lock_selector().stalls(to);
     let within = shared.waits().welcome(has_others, stalls);
 
-    let opened = tokio::select! {
+    let answer = tokio::select! {
         biased;
-        opened = timeout(within, opening) => opened,
+        answer = timeout(within, inbound.message()) => answer,
         () = shared.stop.cancelled() => {
             // The super may be committing the join.
             shared.goodbye.require();
@@ -104,9 +93,9 @@ pub async fn run(
         }
     };
 
-    let (mut inbound, first) = match opened {
-        Ok(Ok((inbound, Some(first)))) => (inbound, first),
-        Ok(Ok((_, None))) => return lost("the super closed the stream without an answer".into()),
+    let first = match answer {
+        Ok(Ok(Some(first))) => first,
+        Ok(Ok(None)) => return lost("the super closed the stream without an answer".into()),
         Ok(Err(why)) => return lost(why.to_string()),
         Err(_) => return StreamEnd::Stalled(format!("no answer to the hello within {} ms", within.as_millis())),
     };
@@ -182,7 +171,6 @@ struct SuperStream<'a> {
     to: &'a PeerAddress,
     key: NodeId,
     is_welcomed: bool,
-    answers_goodbye: bool,
     /// From this super's last welcome. Other supers learn of a new interval at other moments.
     waits: Waits,
     out: mpsc::Sender<pb::FromFollower>,
@@ -208,7 +196,6 @@ impl SuperStream<'_> {
         }
 
         shared.goodbye.require();
-        self.answers_goodbye = welcome.answers_goodbye;
         known.learn_supers(&super_list(&welcome));
         known.learn_url(self.key, welcome.public_url.as_deref());
 
@@ -304,7 +291,7 @@ impl SuperStream<'_> {
             let next = tokio::select! {
                 biased;
                 () = self.shared.stop.cancelled() => {
-                    goodbye::say_on_stream(self.shared, self.out, inbound, self.answers_goodbye).await;
+                    goodbye::say_on_stream(self.shared, &self.out, inbound).await;
                     return StreamEnd::Stopped;
                 }
                 next = inbound.message() => Some(next),

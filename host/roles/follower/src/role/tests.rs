@@ -9,13 +9,13 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kernel::Term;
 use net::call::CallError;
-use net::dial::{Dialer, LocalEndpoint, SuperConnection};
+use net::dial::{Dialer, LocalEndpoint};
 use net::frames::{FrameConnection, FrameSource};
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 use wire::message::{FromFollower, Ping, ToFollower, Welcome};
-use wire::{convert, frames, pb};
+use wire::{Io, convert, frames, pb};
 
 use super::*;
 
@@ -52,10 +52,11 @@ impl Platform for Machine {
         to: &'a PeerAddress,
         _: LocalEndpoint,
         _: Duration,
-    ) -> BoxFuture<'a, Result<(SuperConnection, NodeId), DialError>> {
+    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>> {
         let (ours, theirs) = duplex(4_096);
         self.connections.send(theirs).unwrap();
-        Box::pin(async move { Ok((SuperConnection::Direct(Box::new(ours)), to.key.unwrap())) })
+        let connection: Box<dyn Io> = Box::new(ours);
+        Box::pin(async move { Ok((connection, to.key.unwrap())) })
     }
 
     fn request_directory<'a>(
@@ -119,7 +120,6 @@ impl Stream {
             policies: None,
             time_ms: None,
             public_url: None,
-            answers_goodbye: true,
         };
         self.0.send(ToFollower::Welcome(welcome)).unwrap();
     }

@@ -42,8 +42,8 @@ pub enum SetupError {
     /// The node may not join. Repeating the call does not change that.
     #[error("{0}")]
     Refused(String),
-    /// The super answers, but lacks this service.
-    #[error("the node there is not a super, or runs a release before 0.5.0")]
+    /// A node answers, but lacks this service.
+    #[error("the node there is not a super")]
     Unsupported,
     /// A later call, or a call to another super, may succeed.
     #[error("{0}")]
@@ -58,7 +58,7 @@ pub struct Description {
     /// The incarnations that the cluster was restored from, and when the last restore was.
     pub ancestors: Vec<Genesis>,
     pub restored_ms: u64,
-    /// How far the cluster includes each incarnation; empty from releases before 0.11.0.
+    /// How far the cluster includes each incarnation.
     pub log_ends: Vec<LogEnd>,
     /// The fingerprints of the cluster's payouts; empty unless this node is a super that may rejoin.
     pub payouts: BTreeSet<Digest>,

@@ -53,7 +53,7 @@ impl KnownPeers {
         }
 
         let data = self.lock();
-        // The welcome of an earlier release names no ancestors. The node then relies on the super, which it trusts.
+        // A node that has not learned its ancestors relies on the super, which it trusts.
         !data.knows_ancestors
             || ancestors.contains(&own.genesis)
             || ancestor_names(restored, ancestors).any(|name| data.earlier.contains(&name))

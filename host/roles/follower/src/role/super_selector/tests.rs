@@ -48,7 +48,6 @@ fn welcome(observers: u32) -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
-        answers_goodbye: false,
     }
 }
 
@@ -81,6 +80,14 @@ async fn the_order_follows_from_the_keys_and_not_from_the_config() {
     assert!(orders.iter().all(|order| *order == orders[0]));
     let first = |me| SuperSelector::new(id(me), &known(&[1, 2, 3].map(at)), Random::new(1)).links().remove(0).address;
     assert_eq!((100..120).map(first).collect::<BTreeSet<_>>().len(), 3, "followers spread over the supers");
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_welcome_with_no_observers_a_follower_still_dials_again() {
+    let mut selector = selector(&[at(1)]);
+    let lost = attach(&mut selector, 0).await;
+    selector.handle_loss(&lost);
+    assert_eq!(attach(&mut selector, 2).await, lost);
 }
 
 #[tokio::test(start_paused = true)]
