@@ -84,7 +84,6 @@ named_enum! {
         Empty = "empty",
         SimilarName = "similar_name",
         NoCutOff = "no_cut_off",
-        NoDigest = "no_digest",
         NoAfter = "no_after",
         RoundedToZero = "rounded_to_zero",
         PriceNotKept = "price_not_kept",

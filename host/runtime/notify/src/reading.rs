@@ -35,7 +35,7 @@ pub struct Reading {
     pub(crate) name: Option<String>,
     pub(crate) list: Option<ListMembership>,
     pub(crate) url: Option<String>,
-    /// `None` if the super runs an older release, or has forgotten the node.
+    /// `None` if the super has forgotten the node.
     pub(crate) state: Option<NodeState>,
     pub(crate) is_warned: bool,
     /// The estimated end of its ban or suspension, ms since 1970.

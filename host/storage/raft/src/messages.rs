@@ -77,7 +77,6 @@ pub(crate) fn read_append(from: &pb::Append) -> Result<AppendEntriesRequest<Type
 }
 
 pub(crate) fn write_append(route: Route, from: &AppendEntriesRequest<Types>) -> Result<pb::Append, InvalidEntry> {
-    // An older release would stop at a gap instead of refusing it.
     check_consecutive(from)?;
     Ok(pb::Append {
         route: Some(route),

@@ -62,7 +62,7 @@ pub struct ClosePayoutBody {
 /// Something that an operator should know before closing or returning a payout.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutWarning {
-    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_digest`, `no_after`, `rounded_to_zero`,
+    /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_after`, `rounded_to_zero`,
     /// `price_not_kept`, `requested`, `changed_rows`. About a return: `same_address`, `other_owner`, `price_not_kept`.
     pub code: Cow<'static, str>,
     /// Sentences for people.

@@ -32,7 +32,7 @@ impl Health {
         if self.leads && self.is_disputed {
             all.push(AlertCode::StateDiverged.alert(DISPUTE_SUMMARY, DISPUTE_HINT).about("dispute"));
         } else if self.diverged > self.excluded_supers() {
-            // A super of an older release does not exclude itself.
+            // Such a super may not have excluded itself yet.
             let summary = match self.diverged {
                 1 => "the state of one super differs from that of the majority; the log names it".to_owned(),
                 count => format!("the states of {count} supers differ from that of the majority; the log names them"),

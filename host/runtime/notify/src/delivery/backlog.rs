@@ -35,8 +35,7 @@ pub struct Backlog {
     pub is_closed: bool,
 }
 
-/// The content of a hook's file. Releases before 0.11.0 read only a list, and must find its notifications after a
-/// downgrade. So the first one carries the count of losses.
+/// The content of a hook's file. The first notification carries the count of losses.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum StoredBacklog {
