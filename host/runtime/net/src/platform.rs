@@ -22,6 +22,9 @@ pub const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a whole directory that arrives slowly.
 const SLOW_DIRECTORY_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A connection, and the key of its peer.
+type Dialled = (Box<dyn Io>, NodeId);
+
 /// The clocks, the random numbers and the network of a machine. Timers use [`tokio::time`] directly.
 pub trait Platform: Debug + Send + Sync {
     /// The wall clock, ms since 1970. It can jump in both directions.
@@ -43,7 +46,7 @@ pub trait Platform: Debug + Send + Sync {
         to: &'a PeerAddress,
         from: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>>;
+    ) -> BoxFuture<'a, Result<Dialled, DialError>>;
 
     /// Asks a node for the signed directory of a cluster. Returns it unchecked, with the key of that node.
     fn request_directory<'a>(
@@ -91,7 +94,7 @@ impl Platform for System {
         to: &'a PeerAddress,
         from: LocalEndpoint,
         within: Duration,
-    ) -> BoxFuture<'a, Result<(Box<dyn Io>, NodeId), DialError>> {
+    ) -> BoxFuture<'a, Result<Dialled, DialError>> {
         Box::pin(dial::dial_for_stream(&dialer.key, &dialer.known, &dialer.network_faults, to, from, within))
     }
 

@@ -81,7 +81,7 @@ impl State {
         }
 
         let sources: Vec<&Self> = files.iter().map(|files| &files.state).chain([backup]).collect();
-        let seal_steps = seals::keep_latest(recoverer.state, &sources);
+        let seal_steps = seals::keep_latest(&sources);
         recoverer.run(seal_steps)?;
 
         let mut paid = recoverer.paid_in_backup()?;

@@ -22,7 +22,7 @@ const SEALS_PER_OPEN_BATCH: usize = 4;
 const KEPT_SEALS: usize = 2 * OPEN_BATCHES;
 
 /// The step that keeps the latest seals of these states. The first state has priority.
-pub(super) fn keep_latest(now: &State, sources: &[&State]) -> Vec<Recovery> {
+pub(super) fn keep_latest(sources: &[&State]) -> Vec<Recovery> {
     let latest = sources.iter().flat_map(|state| state.latest_seals());
     // A restore may follow another one before any validator has connected.
     let earlier = sources.iter().flat_map(|state| state.kept_seals()).cloned();

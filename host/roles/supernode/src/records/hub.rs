@@ -23,7 +23,7 @@ use kernel::policies::interface::Slot;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
-use kernel::{ClusterEvent, Command, Digest, NodeId, Rejection};
+use kernel::{ClusterEvent, Command, Digest, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
 use storage::ValidatorStorage;
