@@ -116,11 +116,9 @@ fn checks_without_a_result_at_the_end_are_void_where_the_member_is_connected() {
 }
 
 #[test]
-fn failures_are_unconfirmed_only_for_a_leader_of_an_earlier_level() {
-    for (level, expected) in [(FeatureLevel::SIX, vec![0]), (FeatureLevel::NEWEST, vec![])] {
-        let mut walk = walk(&World::with_checks_at(level, "enforce", "A"), 1);
-        let (now_us, position) = next_check(&mut walk);
-        walk.record(position, CheckResult { verdict: NOT_FOUND, duration_us: 1 });
-        assert_eq!(walk.finish(now_us, |_| true).unconfirmed, expected);
-    }
+fn a_wrong_reply_needs_no_confirmation() {
+    let mut walk = walk(&World::with_checks("enforce", "A"), 1);
+    let (now_us, position) = next_check(&mut walk);
+    walk.record(position, CheckResult { verdict: NOT_FOUND, duration_us: 1 });
+    assert!(walk.finish(now_us, |_| true).unconfirmed.is_empty());
 }

@@ -174,11 +174,11 @@ async fn a_refusal_of_the_follower_causes_a_wait_and_one_that_concerns_the_super
 #[tokio::test(start_paused = true)]
 async fn the_welcome_sets_the_number_of_supers_to_attach_to() {
     let mut selector = selector(&[1, 2, 3, 4].map(at));
-    let first = attach(&mut selector, 0).await;
-    attach(&mut selector, 0).await;
+    let first = attach(&mut selector, 2).await;
+    attach(&mut selector, 2).await;
     assert_eq!(selector.take_next(), Next::WaitForChange, "two until a welcome contains another number");
     selector.handle_welcome(&first, &welcome(3));
-    attach(&mut selector, 0).await;
+    attach(&mut selector, 3).await;
     assert_eq!(selector.take_next(), Next::WaitForChange);
 }
 

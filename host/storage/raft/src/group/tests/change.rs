@@ -5,7 +5,6 @@ use openraft::async_runtime::WatchReceiver as _;
 use wire::raft::{ChangeRequest, MembershipChange};
 
 use super::*;
-use crate::Connector as _;
 use crate::offer::ReplicaOffer;
 
 fn refused(error: ChangeError) -> (RefusalCode, String) {

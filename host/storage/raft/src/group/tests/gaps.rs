@@ -29,7 +29,8 @@ async fn an_append_with_a_gap_is_refused_and_the_replica_continues() {
             vote: Some(write_vote(metrics.vote)),
             previous: Some(previous),
             entries: offsets.iter().map(entry).collect(),
-            ..Default::default()
+            introduction: Some(sender.introducer.build_introduction(None)),
+            committed: None,
         };
         let mut answers = in_time(client.append(tokio_stream::once(append))).await.unwrap().into_inner();
         let refusal = in_time(answers.message()).await.unwrap_err();
