@@ -1,4 +1,4 @@
-//! The data folders of the first and of the newest storage format. `slow` has the others.
+//! The data folders of the first and of the newest storage format. `slow` opens all formats.
 
 use cluster::kit::formats::{check_format, newest_format};
 

@@ -1,6 +1,7 @@
 //! Checks that this version reads all data in the data folders of a storage format. `formats/N` contains files
 //! written by the release that introduced format N, compressed with zlib, and in `expected` the responses of its API.
 
+mod checks;
 mod level_13;
 mod level_14;
 
@@ -8,19 +9,38 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use self::checks::contains_fields;
+pub use self::checks::{
+    assert_audit_confirms, assert_points_kept, assert_rounds_kept, assert_supers_agree, group_members, wait_for_level,
+};
 use super::{Process, Site, get, try_get, until};
 
 fn formats_folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("formats")
 }
 
-pub fn newest_format() -> u32 {
+/// The numbers of the formats that have a folder, ascending.
+pub fn all_formats() -> Vec<u32> {
     let names = std::fs::read_dir(formats_folder()).unwrap().map(|entry| entry.unwrap().file_name());
-    names.filter_map(|name| name.to_str()?.parse().ok()).max().unwrap()
+    let mut numbers: Vec<u32> = names.filter_map(|name| name.to_str()?.parse().ok()).collect();
+    numbers.sort_unstable();
+    numbers
+}
+
+pub fn newest_format() -> u32 {
+    all_formats().pop().unwrap()
+}
+
+/// The folder `formats/N/NAME` of each format that has one.
+pub fn folders_named(name: &str) -> Vec<PathBuf> {
+    let candidates = all_formats().into_iter().map(|number| formats_folder().join(number.to_string()).join(name));
+    let folders: Vec<PathBuf> = candidates.filter(|folder| folder.is_dir()).collect();
+    assert!(!folders.is_empty(), "no format has a folder `{name}`");
+    folders
 }
 
 /// Decompresses all files of a folder into another one.
-fn unpack(from: &Path, to: &Path) {
+pub fn unpack(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap().path();
@@ -44,22 +64,10 @@ fn set_mode(path: &Path, mode: u32) {
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
 }
 
-fn expected(format: &Path, what: &str) -> Value {
+/// A response that the earlier release gave.
+pub fn expected(format: &Path, what: &str) -> Value {
     let text = std::fs::read(format.join("expected").join(format!("{what}.json"))).unwrap();
     serde_json::from_slice(&text).unwrap()
-}
-
-/// Whether `now` has all fields of `then`, with the same values. It may have more fields.
-fn contains_fields(now: &Value, then: &Value) -> bool {
-    match (now, then) {
-        (Value::Object(now), Value::Object(then)) => {
-            then.iter().all(|(key, then)| now.get(key).is_some_and(|now| contains_fields(now, then)))
-        }
-        (Value::Array(now), Value::Array(then)) => {
-            now.len() == then.len() && now.iter().zip(then).all(|(now, then)| contains_fields(now, then))
-        }
-        (now, then) => now == then,
-    }
 }
 
 /// Verifies the files of a format, and starts a node with them and with new addresses.
@@ -93,30 +101,24 @@ fn check_payout(format: &Path, site: &Site) {
     assert_eq!(get(&site.api, "/v1/payouts")["total_points"], was["payout"]["points"]);
 }
 
-/// Starts the nodes of a format. They must give the stored answers, continue their work and pass an audit.
+/// Starts the nodes of a format. They must give the stored answers, continue their work and pass audits.
 pub fn check_format(number: u32) {
+    eprintln!("checking format {number}");
     let format = formats_folder().join(number.to_string());
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "");
     // The config must not change the stored settings.
     site.edit_config(&format!("interval_ms = {}", super::stretched(500)), "interval_ms = 500");
     let running = start(&format, &site);
-    let was = expected(&format, "rounds");
-    let rounds = get(&site.api, "/v1/rounds?after=0&limit=1000");
-    for then in was["rounds"].as_array().unwrap() {
-        let now = rounds["rounds"].as_array().unwrap().iter().find(|now| now["round"] == then["round"]);
-        assert!(now.is_some_and(|now| contains_fields(now, then)), "{}: {then}, now {now:?}", format.display());
-    }
+    // A payment can overwrite a stored value that differs from the derived one, so audit before it too.
+    assert_audit_confirms(&site);
+
+    assert_rounds_kept(&site.api, &expected(&format, "rounds"));
+    assert_points_kept(&site.api, &expected(&format, "rewards"));
     let bans = get(&site.api, "/v1/bans");
     assert!(contains_fields(&bans["bans"], &expected(&format, "bans")["bans"]), "{bans}");
     let settings = get(&site.api, "/v1/settings");
     assert!(contains_fields(&settings["settings"], &expected(&format, "settings")["settings"]), "{settings}");
-    let rewards = get(&site.api, "/v1/rewards");
-    for then in expected(&format, "rewards")["rewards"].as_array().unwrap() {
-        let now = rewards["rewards"].as_array().unwrap().iter().find(|now| now["node"] == then["node"]).unwrap();
-        assert_eq!((&now["claimed"], &now["penalties"]), (&then["claimed"], &then["penalties"]));
-        assert!(now["earned"].as_i64() >= then["earned"].as_i64(), "{now}, was {then}");
-    }
     if format.join("expected/outages.json").exists() {
         let outages = get(&site.api, "/v1/outages?node=follower-2");
         assert!(contains_fields(&outages, &expected(&format, "outages")), "{outages}");
@@ -130,6 +132,8 @@ pub fn check_format(number: u32) {
         _ => {}
     }
 
+    let issued = || get(&site.api, "/v1/rewards")["total_issued"].as_i64().unwrap();
+    let before = issued();
     let records = expected(&format, "records");
     let validator = Site::of_validator(folder.path(), "validator-1", &site);
     let follower = Site::of_follower(folder.path(), "follower-1", &site);
@@ -141,14 +145,11 @@ pub fn check_format(number: u32) {
         });
         assert!(contains_fields(&all["records"], &records["records"]), "{}: {all}", node.name);
     }
-    let earned = |rewards: &Value| rewards["total_issued"].as_i64();
-    let before = earned(&rewards);
-    until("the follower to be paid again", || (earned(&get(&site.api, "/v1/rewards")) > before).then_some(()));
+    until("the follower to be paid again", || (issued() > before).then_some(()));
     // A node that rejects its records fetches them again, which would hide the fault.
     for name in ["data/records.redb.damaged", "data/records.segments.damaged"] {
         assert!([&validator, &follower].iter().all(|node| !node.folder.join(name).exists()));
     }
-    let audit = site.run_ok(&["audit"]);
-    assert!(audit.contains("the creation of the cluster") && audit.contains("confirmed: no"), "{audit}");
+    assert_audit_confirms(&site);
     drop(running);
 }

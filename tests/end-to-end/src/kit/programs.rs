@@ -38,7 +38,12 @@ pub fn repository_file(path: &str) -> String {
 
 /// Runs a command and waits until it exits.
 pub fn run(folder: &Path, arguments: &[&str]) -> Output {
-    Command::new(program())
+    run_program(&program(), folder, arguments)
+}
+
+/// Like [`run`], with the program of another release.
+pub fn run_program(path: &Path, folder: &Path, arguments: &[&str]) -> Output {
+    Command::new(path)
         .args(arguments)
         .current_dir(folder)
         .env("NO_COLOR", "1")
