@@ -1,0 +1,104 @@
+//! The upgrade from the previous release, one node at a time.
+
+use std::path::Path;
+
+use cluster::kit::formats::{assert_audit_confirms, assert_supers_agree, wait_for_level};
+use cluster::kit::strikes::assert_no_strike;
+use cluster::kit::{
+    Site, find_member, get, program, run_err, seal_record, try_get, until, wait_for_rounds, wait_until_paid,
+    wait_until_paid_again,
+};
+use kernel::{Feature, FeatureLevel};
+
+use crate::lab::{Lab, feature_level, spawn};
+
+const FOLLOWERS: [&str; 2] = ["old", "new"];
+const NEW_SETTING: [&str; 5] = ["cluster", "set", "cluster.admission", "local", "--yes"];
+
+pub fn upgrade(mut lab: Lab) {
+    let (old, new) = (lab.old.clone(), program());
+    let first = lab.supers[0].clone();
+    let new_follower = Site::of_follower(first.folder.parent().unwrap(), "new", &first);
+    lab.nodes.start(&new, &new_follower);
+    wait_until_paid(&first.api, &new_follower.name);
+
+    seal_record(&lab.validator, "old validator, old supers");
+    lab.nodes.restart(&new, &lab.validator);
+    seal_record(&lab.validator, "new validator, old supers");
+
+    for at in [2, 0] {
+        restart_super(&mut lab, at, &new);
+        assert_old_rules_apply(&lab, at);
+    }
+    seal_record(&lab.validator, "new validator, mixed supers");
+
+    // While one super is old, an upgraded one can go back.
+    restart_super(&mut lab, 0, &old);
+    restart_super(&mut lab, 0, &new);
+
+    restart_super(&mut lab, 1, &new);
+    wait_for_level(&first.api, FeatureLevel::NEWEST);
+    first.run_ok(&NEW_SETTING);
+    seal_record(&lab.validator, "new validator, new supers");
+    wait_for_points(&first.api);
+    pay_the_old_follower(&first, &lab.follower);
+
+    for name in FOLLOWERS {
+        assert_no_strike(&first.api, name, ..);
+    }
+    assert_supers_agree(&lab.supers);
+    assert_audit_confirms(&first);
+    try_a_downgrade(&mut lab);
+}
+
+fn wait_for_points(api: &str) {
+    for name in FOLLOWERS {
+        wait_until_paid_again(api, name);
+    }
+}
+
+fn restart_super(lab: &mut Lab, at: usize, with: &Path) {
+    let site = &lab.supers[at];
+    lab.nodes.restart(with, site);
+    until("the restarted super", || try_get(&site.api, "/readyz"));
+    wait_for_rounds(&site.api, 3);
+    wait_for_points(&site.api);
+}
+
+fn assert_old_rules_apply(lab: &Lab, upgraded: usize) {
+    let site = &lab.supers[upgraded];
+    assert_eq!(feature_level(site), lab.old_level);
+
+    if !lab.old_level.has(Feature::SafeDefaults) {
+        let error = run_err(&site.folder, &NEW_SETTING).1;
+        assert!(error.contains("upgrade them first"), "{error}");
+    }
+}
+
+/// The owner of the follower `old` uses the new command line, and is also paid for the rounds before the upgrade.
+fn pay_the_old_follower(site: &Site, follower: &Site) {
+    let earned = find_member(&site.api, "old").unwrap()["earned"].as_i64().unwrap();
+    follower.run_ok(&["owner", "payout-address", "account-1", "--key", "node.key", "--api", &site.api]);
+    site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
+    let rows = get(&site.api, "/v1/payouts/first/rows");
+    let [row] = &rows["rows"].as_array().unwrap()[..] else { panic!("{rows}") };
+    assert!(row["address"] == "account-1" && row["points"].as_i64().unwrap() >= earned, "{earned}: {row}");
+}
+
+fn try_a_downgrade(lab: &mut Lab) {
+    // A release without new rules has the level and the format of the one before it.
+    if lab.old_level == FeatureLevel::NEWEST {
+        let old = lab.old.clone();
+        restart_super(lab, 0, &old);
+        return;
+    }
+
+    let site = &lab.supers[0];
+    lab.nodes.stop(site);
+    let mut downgraded = spawn(&lab.old, site);
+    downgraded.wait_for_line("the reason", |line| line.contains("format") && line.contains(env!("CARGO_PKG_VERSION")));
+    assert_eq!(downgraded.wait_for_exit().code(), Some(1));
+
+    lab.nodes.start(&program(), site);
+    until("the super after the refused downgrade", || try_get(&site.api, "/readyz"));
+}
