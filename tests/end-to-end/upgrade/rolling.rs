@@ -70,8 +70,9 @@ fn assert_old_rules_apply(lab: &Lab, upgraded: usize) {
     assert_eq!(feature_level(site), lab.old_level);
 
     if !lab.old_level.has(Feature::SafeDefaults) {
+        // The words of the refusal depend on the leader's release.
         let error = run_err(&site.folder, &NEW_SETTING).1;
-        assert!(error.contains("upgrade them first"), "{error}");
+        assert!(error.contains("cluster.admission") && error.contains("[bad_setting]"), "{error}");
     }
 }
 

@@ -58,7 +58,7 @@ fn restart_two_supers(lab: &mut Lab) {
 fn assert_third_super_is_kept_out(lab: &Lab) {
     let third = &lab.supers[2];
     until("`cluster members` to name the problem of the old super", || {
-        let member = group_members(&lab.supers[0]).into_iter().find(|member| member["name"] == third.name)?;
+        let member = group_members(&lab.supers[..2]).into_iter().find(|member| member["name"] == third.name)?;
         member["problem"].as_str()?.contains("replace its program").then_some(())
     });
     assert_eq!(feature_level(third), lab.old_level);

@@ -3,7 +3,7 @@
 use kernel::FeatureLevel;
 use serde_json::Value;
 
-use crate::kit::{Site, get, request, try_get, until};
+use crate::kit::{Site, find_leader, get, request, try_get, until};
 
 /// Whether `now` has all fields of `then`, with the same values. It may have more fields.
 pub(super) fn contains_fields(now: &Value, then: &Value) -> bool {
@@ -64,26 +64,25 @@ pub fn assert_supers_agree(supers: &[Site]) {
     assert!(states.iter().all(|state| state["digest"] == states[0]["digest"]), "{states:?}");
 
     // An exclusion lasts, but another problem can still be listed shortly after its end.
-    for site in supers {
-        until(&format!("{} to know only voters without a problem", site.name), || {
-            let members = group_members(site);
-            let works = |member: &Value| member["state"] == "voter" && member["problem"].is_null();
-            (members.len() == supers.len() && members.iter().all(works)).then_some(())
-        });
-    }
+    until("the leader to know only voters without a problem", || {
+        let members = group_members(supers);
+        let works = |member: &Value| member["state"] == "voter" && member["problem"].is_null();
+        (members.len() == supers.len() && members.iter().all(works)).then_some(())
+    });
 }
 
-/// The supers of a group, as `cluster members` lists them on this one.
+/// The rows of `cluster members` on the leader among these supers. Only the leader talks to all others.
 #[track_caller]
-pub fn group_members(site: &Site) -> Vec<Value> {
+pub fn group_members(supers: &[Site]) -> Vec<Value> {
+    let site = &supers[find_leader(supers)];
     let group: Value = serde_json::from_str(&site.run_ok(&["cluster", "members", "--output", "json"])).unwrap();
     group["members"].as_array().unwrap().clone()
 }
 
-/// `None` if the super does not answer.
+/// `None` if the super does not answer. An excluded super never does, because the read is not local.
 fn read_state(site: &Site) -> Option<Value> {
     let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
     let bearer = format!("Bearer {}", token.trim());
-    let answer = request(&site.api, "GET", "/v1/cluster/state?read=local", &[("authorization", &bearer)], b"").ok()?;
+    let answer = request(&site.api, "GET", "/v1/cluster/state", &[("authorization", &bearer)], b"").ok()?;
     (answer.status == 200).then_some(answer.json)
 }
