@@ -4,32 +4,38 @@ use bytes::Bytes;
 use http::Response;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use rest::end_mark::MARK;
+use rest::end_mark::{HEADER, MARK};
 
 use crate::failure::Failure;
 
-/// A download or a stream. It fails if it ends without the node's end mark.
+/// A download or a stream. It fails if it ends without the end mark that the node has promised.
 #[derive(Debug)]
 pub struct Download {
     body: Incoming,
+    has_end_mark: bool,
     /// The last bytes, which may be the mark or its start.
     held: Vec<u8>,
 }
 
 impl Download {
     pub(super) fn new(response: Response<Incoming>) -> Self {
-        Self { body: response.into_body(), held: Vec::new() }
+        Self { has_end_mark: response.headers().contains_key(HEADER), body: response.into_body(), held: Vec::new() }
+    }
+
+    /// Nodes before release 0.11.0 send no mark, so the end of their answer proves nothing.
+    pub(crate) const fn has_end_mark(&self) -> bool {
+        self.has_end_mark
     }
 
     /// The next bytes; `None` at the end. Dropping the future loses none.
     pub(crate) async fn next_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
         while let Some(frame) = self.body.frame().await {
             let Ok(chunk) = frame.map_err(incomplete)?.into_data() else { continue };
-            return Ok(Some(hold_back_mark(&mut self.held, &chunk)));
+            return Ok(Some(if self.has_end_mark { hold_back_mark(&mut self.held, &chunk) } else { chunk }));
         }
 
-        if self.held != MARK {
-            return Err(incomplete("the connection ended early, or a proxy dropped the header Pingward-End-Mark"));
+        if self.has_end_mark && self.held != MARK {
+            return Err(incomplete("the connection ended early"));
         }
         Ok(None)
     }

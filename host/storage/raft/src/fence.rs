@@ -4,14 +4,15 @@
 //! messages, but neither does the previous release, which must work beside this one. So only a *fenced* replica refuses
 //! such supers. A replica is fenced from the moment at which
 //! - it starts with a stored cluster below [`FeatureLevel::OLDEST_LIVE`],
-//! - it is about to raise a cluster to that level, or
-//! - it follows a fenced leader.
+//! - it is about to raise a cluster to that level,
+//! - it follows a fenced leader, or
+//! - its cluster has passed that level, which the previous release does not support.
 //!
 //! Invariant: no entry reaches an old super from a replica that is fenced or below that level. Such a replica addresses
 //! its messages to [`NO_REPLICA`], which every old release refuses, and names the receiver in another field.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use kernel::{FeatureLevel, State};
 use tonic::Status;
@@ -29,14 +30,14 @@ pub(crate) const OLD_RELEASE: &str = "a super of this group runs a release befor
 pub(crate) struct Fence {
     machine: Machine,
     is_set: AtomicBool,
-    /// A level never falls, so the state needs no lock once this is true.
-    is_live: AtomicBool,
+    /// The state's level when it was last read.
+    level: AtomicU32,
 }
 
 impl Fence {
     /// The fence of a replica that starts. `is_stored` says whether its log is marked as fenced.
     pub(crate) async fn open(machine: Machine, is_stored: bool) -> io::Result<Self> {
-        let fence = Self { machine, is_set: is_stored.into(), is_live: false.into() };
+        let fence = Self { machine, is_set: is_stored.into(), level: 0.into() };
         if fence.machine.read(State::is_created) && !fence.is_live() {
             fence.set().await?;
         }
@@ -45,12 +46,27 @@ impl Fence {
 
     /// Whether the state has reached [`FeatureLevel::OLDEST_LIVE`]. Until then, this replica only replicates.
     pub(crate) fn is_live(&self) -> bool {
-        if !self.is_live.load(Ordering::Acquire)
-            && self.machine.read(|state| state.meta.level) >= FeatureLevel::OLDEST_LIVE
-        {
-            self.is_live.store(true, Ordering::Release);
-        }
-        self.is_live.load(Ordering::Acquire)
+        self.level() >= FeatureLevel::OLDEST_LIVE
+    }
+
+    fn level(&self) -> FeatureLevel {
+        let known = FeatureLevel(self.level.load(Ordering::Acquire));
+        // In a live group, no heartbeat may wait while entries are applied.
+        let is_live = known >= FeatureLevel::OLDEST_LIVE;
+        let state = if is_live { self.machine.try_lock_state() } else { Some(self.machine.lock_state()) };
+        let Some(state) = state else { return known };
+
+        self.level.fetch_max(state.meta.level.0, Ordering::AcqRel);
+        state.meta.level
+    }
+
+    #[cfg(test)]
+    pub(crate) fn forget_level(&self) {
+        self.level.store(0, Ordering::Release);
+    }
+
+    fn is_up(&self) -> bool {
+        self.is_set.load(Ordering::Acquire) || self.level() > FeatureLevel::OLDEST_LIVE
     }
 
     /// Sets the fence for good, because an old super may still run after a restart of this one.
@@ -68,12 +84,12 @@ impl Fence {
     }
 
     pub(crate) fn refuses(&self, sender: Route) -> bool {
-        self.is_set.load(Ordering::Acquire) && FeatureLevel(sender.level) < FeatureLevel::OLDEST_LIVE
+        FeatureLevel(sender.level) < FeatureLevel::OLDEST_LIVE && self.is_up()
     }
 
     /// The route for a message of this replica.
     pub(crate) fn protect(&self, route: Route) -> Route {
-        if self.is_set.load(Ordering::Acquire) || !self.is_live() {
+        if self.is_up() || !self.is_live() {
             return Route { to: NO_REPLICA, fenced_to: Some(route.to), ..route };
         }
         route

@@ -64,11 +64,35 @@ async fn the_fence_outlasts_the_raise_and_a_restart_and_reaches_a_new_super() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_of_the_previous_release_refuses_no_super() {
+async fn a_cluster_of_the_previous_release_refuses_no_super_until_its_level_rises() {
     let network = Arc::<TestNetwork>::default();
     let first = Node::start(&network, &stored_at(FeatureLevel::OLDEST_LIVE), true).await;
-    assert!(!is_fenced(&network, &first).await);
+    let second = Node::start(&network, &SuperSetup::new(1), false).await;
+    add_voter(&first, &second).await;
     assert_eq!(level(&first), FeatureLevel::OLDEST_LIVE);
+    assert!(!is_fenced(&network, &second).await, "it was empty, and has passed through the old levels");
+    assert!(!is_fenced(&network, &first).await);
+
+    let nodes = [first, second];
+    let raise = testing::raise_level(FeatureLevel::NEWEST, nodes[0].group.now_ms());
+    let leading = &nodes[leader(&nodes).await];
+    in_time(leading.group.propose(raise)).await.unwrap().unwrap();
+    in_time(leading.group.linearizable()).await.unwrap();
+    assert!(is_fenced(&network, leading).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_below_the_oldest_live_level_names_no_leader_and_makes_no_change() {
+    let network = Arc::<TestNetwork>::default();
+    let first = Node::start(&network, &SuperSetup::new(0), true).await;
+    let second = Node::start(&network, &SuperSetup::new(1), false).await;
+    add_voter(&first, &second).await;
+
+    let core = second.group.inner.core().unwrap();
+    core.machine.damage_state(|state| state.meta.level = BELOW_LIVE);
+    core.introducer.fence.forget_level();
+    assert!(matches!(in_time(second.group.propose(join(1))).await, Err(GroupError::NoLeader)));
+    assert_eq!((second.group.leadership().borrow().leader, first.members()), (None, 0));
 }
 
 #[test]
