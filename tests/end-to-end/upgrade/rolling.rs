@@ -1,6 +1,7 @@
 //! The upgrade from the previous release, one node at a time.
 
 use std::path::Path;
+use std::process::Command;
 
 use cluster::kit::formats::{assert_audit_confirms, assert_supers_agree, wait_for_level};
 use cluster::kit::strikes::assert_no_strike;
@@ -22,6 +23,7 @@ pub fn upgrade(mut lab: Lab) {
     lab.nodes.start(&new, &new_follower);
     wait_until_paid(&first.api, &new_follower.name);
 
+    assert_commands_work(&new, &first);
     seal_record(&lab.validator, "old validator, old supers");
     lab.nodes.restart(&new, &lab.validator);
     seal_record(&lab.validator, "new validator, old supers");
@@ -42,6 +44,7 @@ pub fn upgrade(mut lab: Lab) {
     seal_record(&lab.validator, "new validator, new supers");
     wait_for_points(&first.api);
     pay_the_old_follower(&first, &lab.follower);
+    assert_commands_work(&old, &first);
 
     for name in FOLLOWERS {
         assert_no_strike(&first.api, name, ..);
@@ -49,6 +52,15 @@ pub fn upgrade(mut lab: Lab) {
     assert_supers_agree(&lab.supers);
     assert_audit_confirms(&first);
     try_a_downgrade(&mut lab);
+}
+
+/// The commands of each release read a super of the other.
+fn assert_commands_work(program: &Path, site: &Site) {
+    let lines = ["status", "nodes", "nodes old", "rounds", "changes", "policy list", "explain old", "cluster members"];
+    for line in lines {
+        let output = Command::new(program).args(line.split(' ')).current_dir(&site.folder).output().unwrap();
+        assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+    }
 }
 
 fn wait_for_points(api: &str) {

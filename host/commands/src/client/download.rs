@@ -22,7 +22,7 @@ impl Download {
         Self { has_end_mark: response.headers().contains_key(HEADER), body: response.into_body(), held: Vec::new() }
     }
 
-    /// Nodes before release 0.11.0 send no mark, so the end of their answer proves nothing.
+    /// False if the node is still starting, or if a proxy has dropped the header. The end of the answer then proves nothing.
     pub(crate) const fn has_end_mark(&self) -> bool {
         self.has_end_mark
     }

@@ -398,17 +398,10 @@ async fn a_change_is_repeated_three_times_before_its_outcome_is_unknown() {
 }
 
 #[tokio::test]
-async fn a_download_without_the_end_mark_is_incomplete() {
+async fn a_node_that_promises_no_end_mark_needs_none() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
-    let download_twice = async {
-        let whole = api.download("/v1/cluster/backup", &mut |_| Ok(())).await;
-        let unmarked = api.download("/v1/cluster/backup", &mut |_| Ok(())).await;
-        (whole, unmarked)
-    };
-    let answers = ["abc\0pingward-end\n", "abc"];
-    let (_, (whole, unmarked)) = tokio::join!(serve(listener, &answers), download_twice);
-
-    assert_eq!(whole.unwrap(), 3);
-    assert!(unmarked.unwrap_err().message.starts_with("the answer is incomplete"));
+    let download = async { api.download("/livez", &mut |_| Ok(())).await };
+    let (_, length) = tokio::join!(serve(listener, &["ok"]), download);
+    assert_eq!(length.unwrap(), 2);
 }

@@ -84,6 +84,10 @@ struct Printer<'a> {
 impl Printer<'_> {
     async fn export(mut self, api: &ApiClient) -> Result<(), Failure> {
         let body = api.stored_events(&self.route(), None).await?;
+        if !body.has_end_mark() {
+            self.faults
+                .push("a proxy drops the header Pingward-End-Mark, so nothing shows that the answer is whole".into());
+        }
         let result = self.print_all(EventReader::new(body)).await;
 
         if self.lacks_bodies {
