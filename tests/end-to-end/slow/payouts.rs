@@ -72,7 +72,8 @@ fn close_while_the_leader_is_killed(lab: &mut Lab) {
     for at in SUPERS {
         let repeat = lab.wait_for(&close(&lab.url(at)), |_| true);
         assert!(repeat["repeated"] == true && repeat["payout"] == first["payout"], "{repeat} after {first}");
-        let file = lab.run(&format!("pingward payout export 2027-01 --api {} --read local 2>/dev/null", lab.url(at)));
+        let export = "pingward payout export 2027-01 --token-file admin.token --read local";
+        let file = lab.run(&format!("{export} --api {} 2>/dev/null", lab.url(at)));
         assert_eq!(file, format!("address,points,nodes\n{HOME_ADDRESS},{},2\n", first["payout"]["points"]));
     }
     assert_eq!(column(&lab.json("pingward payout list")["payouts"], "name"), ["2027-01"]);

@@ -130,12 +130,14 @@ fn append_config(file: &Path, lines: &[String]) {
 /// Prepares for a command: does what the page asks the user to do first, and waits until the command can succeed.
 fn prepare_for(shell: &mut Shell, line: &str) {
     if line.starts_with("pingward claim") {
-        // The second follower has retired when the first one gets an owner.
-        let nodes = if line.contains("--owner-key") { 1 } else { 2 };
+        // The second follower has retired when the first one gets an owner, and has kept its points.
+        let nodes =
+            if line.contains("--owner-key") { ["follower-1"].as_slice() } else { &["follower-1", "follower-2"] };
         until("nodes with earned points", || {
             let rewards = shell.json("pingward rewards");
             let earned = |row: &Value| row["earned"].as_i64() > Some(0);
-            rewards["rewards"].as_array().unwrap().iter().filter(|row| earned(row)).nth(nodes - 1).map(|_| ())
+            let rows = rewards["rewards"].as_array().unwrap();
+            nodes.iter().all(|name| rows.iter().any(|row| row["name"] == *name && earned(row))).then_some(())
         });
     }
     if line.starts_with("pingward object ") {

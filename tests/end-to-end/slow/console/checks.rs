@@ -97,16 +97,17 @@ fn a_secret_is_refused_until_the_operator_declares_it_public() {
     tab.close_dialog();
 
     tab.open(&site.api, "invitations");
-    for (declaration, answer) in [("", "seems to contain a key"), ("true", "Copy it now")] {
+    for (declaration, answer) in [("true", "Copy it now"), ("", "seems to contain a key")] {
         tab.click("button", "Invite…");
-        tab.fill("[name=endpoint]", "127.0.0.1:80/0123456789abcdef0123456789abcdef");
+        tab.fill("[name=endpoint]", &format!("127.0.0.1:80/0123456789abcdef0123456789abcdef{}", declaration.len()));
         tab.choose("[name=declare_public]", declaration);
         tab.click("dialog button", "Preview");
         tab.fill("[name=reason]", "a new mirror");
         tab.press("Enter", "\r");
         tab.see("dialog", answer);
-        tab.open(&site.api, "");
-        tab.open(&site.api, "invitations");
+        if !declaration.is_empty() {
+            tab.close_dialog();
+        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::problem::Code;
 use api::view::{PayoutAnswer, PayoutRowView, PayoutView};
-use cluster::kit::{Site, find_member, get, run_with_leader, until};
+use cluster::kit::{Site, find_member, get, request, run_with_leader, until};
 
 /// No refusal needs more attempts to be overcome.
 const ATTEMPTS: usize = 3;
@@ -126,7 +126,15 @@ impl Payer {
     }
 
     fn rows_of(&self, name: &str) -> Points {
-        let rows = get(&self.site.api, &format!("/v1/payouts/{name}/rows"))["rows"].take();
+        let token = std::fs::read_to_string(self.site.folder.join("data/admin.token")).unwrap();
+        let bearer = format!("Bearer {}", token.trim());
+        let route = format!("/v1/payouts/{name}/rows");
+        let answer = until("the rows", || {
+            request(&self.site.api, "GET", &route, &[("authorization", &bearer)], b"")
+                .ok()
+                .filter(|it| it.status == 200)
+        });
+        let rows = serde_json::from_str::<serde_json::Value>(&answer.text).unwrap()["rows"].take();
         let rows: Vec<PayoutRowView> = serde_json::from_value(rows).unwrap();
         rows.into_iter().map(|row| (row.address, row.points)).collect()
     }
