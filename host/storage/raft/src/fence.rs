@@ -14,7 +14,7 @@
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use kernel::{FeatureLevel, State};
+use kernel::FeatureLevel;
 use tonic::Status;
 use wire::pb::Route;
 
@@ -22,13 +22,18 @@ use crate::machine::Machine;
 
 const NO_REPLICA: u64 = u64::MAX;
 
-/// The logs of both supers show this text.
-pub(crate) const OLD_RELEASE: &str = "a super of this group runs a release before 0.16.0, which the others no longer \
-     accept; stop it, replace its program, and start it again with its data";
+/// The problem of an old super, as the others show it.
+pub(crate) const OLD_RELEASE: &str =
+    "it runs a release before 0.16.0; stop it, replace its program, and start it again with its data";
+/// The problem of a fenced super, as an old one shows it.
+pub(crate) const NEW_RELEASE: &str =
+    "it runs release 0.16.0 or later, and refuses supers of older releases; upgrade all supers";
 
 #[derive(Debug)]
 pub(crate) struct Fence {
     machine: Machine,
+    started_below_live: bool,
+    /// Whether the log is marked as fenced.
     is_set: AtomicBool,
     /// The state's level when it was last read.
     level: AtomicU32,
@@ -36,12 +41,11 @@ pub(crate) struct Fence {
 
 impl Fence {
     /// The fence of a replica that starts. `is_stored` says whether its log is marked as fenced.
-    pub(crate) async fn open(machine: Machine, is_stored: bool) -> io::Result<Self> {
-        let fence = Self { machine, is_set: is_stored.into(), level: 0.into() };
-        if fence.machine.read(State::is_created) && !fence.is_live() {
-            fence.set().await?;
-        }
-        Ok(fence)
+    pub(crate) fn new(machine: Machine, is_stored: bool) -> Self {
+        // This is not stored, so that an operator who has upgraded one super too early can return to the old release.
+        let started_below_live =
+            machine.read(|state| state.is_created() && state.meta.level < FeatureLevel::OLDEST_LIVE);
+        Self { machine, started_below_live, is_set: is_stored.into(), level: 0.into() }
     }
 
     /// Whether the state has reached [`FeatureLevel::OLDEST_LIVE`]. Until then, this replica only replicates.
@@ -66,7 +70,7 @@ impl Fence {
     }
 
     fn is_up(&self) -> bool {
-        self.is_set.load(Ordering::Acquire) || self.level() > FeatureLevel::OLDEST_LIVE
+        self.started_below_live || self.is_set.load(Ordering::Acquire) || self.level() > FeatureLevel::OLDEST_LIVE
     }
 
     /// Sets the fence for good, because an old super may still run after a restart of this one.

@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status, Streaming};
 use wire::pb::{self, Route};
 use wire::raft::MESSAGE_BYTES;
 
-use crate::fence::{self, OLD_RELEASE};
+use crate::fence::{self, NEW_RELEASE, OLD_RELEASE};
 use crate::group::{Core, Inner};
 use crate::introduce::ExchangeError;
 use crate::messages::{self, calls, read_route};
@@ -78,7 +78,7 @@ impl RaftService {
         // The oldest releases name no incarnation either, and must learn the right cause.
         if admitted && core.introducer.fence.refuses(route) {
             core.introducer.record_refusal(route.from, OLD_RELEASE, false);
-            return Err(Status::failed_precondition(OLD_RELEASE));
+            return Err(Status::failed_precondition(NEW_RELEASE));
         }
         if core.introducer.is_foreign(route) {
             return Err(Status::failed_precondition("this super belongs to another incarnation of the cluster"));

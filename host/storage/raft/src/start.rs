@@ -345,7 +345,7 @@ impl UnstartedReplica {
             self.files.start(identity.clone(), self.spool_location, self.blocking, watcher)?;
         self.view.set_machine(machine.clone());
 
-        let fence = Fence::open(machine.clone(), is_fenced).await.map_err(core_error)?;
+        let fence = Fence::new(machine.clone(), is_fenced);
         let introducer = Introducer::new(identity, self.address, log.view(), self.dialer.clone(), progress, fence);
         let introducer = Arc::new(introducer);
         let network =

@@ -118,6 +118,8 @@ impl Inner {
             let since_contact = core.introducer.contact(member.replica).last_message.map(|at| at.elapsed());
             if let Some(report) = &report {
                 let Some(health) = report.iter().find(|health| health.replica == member.replica) else { continue };
+                // Supers that do not lead exchange few messages, so their own record of a refusal can be outdated.
+                member.problem.take_if(|_| health.reachable);
                 member.diverged |= health.diverged;
                 member.copying = health.copying;
                 member.snapshot_failure = Some(health.snapshot_failure.clone()).filter(|why| !why.is_empty());

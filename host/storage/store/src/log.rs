@@ -171,14 +171,16 @@ impl LogFile {
     pub fn exclude(&self, exclusion: &Exclusion) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, EXCLUSION, exclusion)?;
-        set_format(&transaction, &FileFormat::log_with_exclusion())?;
+        set_format(&transaction, &FileFormat::newest_log())?;
         transaction.commit().map_err(disk_error)
     }
 
-    /// Stores that this replica keeps out the supers that name no feature level.
+    /// Stores that this replica keeps out the supers that name no feature level. Also raises the format: the previous
+    /// release would let them in, and send them the entries of its level.
     pub fn fence(&self) -> Result<(), StoreError> {
         let transaction = self.begin()?;
         write_meta(&mut open_meta(&transaction)?, FENCE, &true)?;
+        set_format(&transaction, &FileFormat::newest_log())?;
         transaction.commit().map_err(disk_error)
     }
 

@@ -20,10 +20,10 @@ const WITHOUT_LEVELS: u16 = 2;
 const NEWEST: u16 = WITHOUT_LEVELS + FeatureLevel::NEWEST.0 as u16;
 /// The oldest format that can be read. It has no table `LAST_APPLIED`, because releases with this format had no log.
 const OLDEST: u16 = 1;
-/// The format of a log whose replica is not excluded from its group.
+/// The format of a new log.
 const LOG: u16 = 1;
-/// The format of a log whose replica is excluded from its group; the newest one.
-const LOG_NEWEST: u16 = 2;
+/// The format of a log whose replica is excluded from its group, or fenced. Older releases would ignore that.
+const LOG_NEWEST: u16 = 3;
 /// The format of a file of records that contains the batches themselves.
 const RECORDS_OLDEST: u16 = 1;
 /// The newest format of a file of records. From 2 on it is an index of segments. From 3 on, refused records can lack
@@ -74,8 +74,7 @@ impl FileFormat {
         Self { format: LOG, ..Self::new() }
     }
 
-    /// The format of a log whose replica is excluded from its group.
-    pub(crate) fn log_with_exclusion() -> Self {
+    pub(crate) fn newest_log() -> Self {
         Self { format: LOG_NEWEST, ..Self::new() }
     }
 

@@ -4,7 +4,7 @@ use kernel::{Entry, FeatureLevel, LogIndex, State, testing};
 use store::Store;
 
 use super::*;
-use crate::fence::OLD_RELEASE;
+use crate::fence::NEW_RELEASE;
 
 const UNNAMED: FeatureLevel = FeatureLevel(0);
 const BELOW_LIVE: FeatureLevel = FeatureLevel(FeatureLevel::OLDEST_LIVE.0 - 1);
@@ -33,7 +33,7 @@ async fn is_fenced(network: &Arc<TestNetwork>, node: &Node) -> bool {
     let refusal = rig::request_vote(network, 7, node, route).await.err().map(|status| status.message().to_owned());
 
     let own = node.group.inner.core().unwrap().route(7);
-    assert_eq!(refusal.as_deref(), (own.to != 7).then_some(OLD_RELEASE));
+    assert_eq!(refusal.as_deref(), (own.to != 7).then_some(NEW_RELEASE));
     refusal.is_some()
 }
 
