@@ -6,7 +6,7 @@ use cluster::kit::formats::{
     all_formats, assert_audit_confirms, assert_points_kept, assert_rounds_kept, assert_supers_agree, check_format,
     expected, folders_named, unpack, wait_for_level,
 };
-use cluster::kit::{Process, Site, get, repository_file, run, wait_for_rounds, wait_until_paid_again};
+use cluster::kit::{Process, Site, get, repository_file, run, stretched, wait_for_rounds, wait_until_paid_again};
 use kernel::FeatureLevel;
 use serde_json::Value;
 
@@ -29,15 +29,16 @@ fn a_killed_group_with_unequal_logs_loses_nothing_and_settles_no_round_at_its_ol
 }
 
 /// The folder has the files of three supers and a follower, and the rounds and rewards that the group had acknowledged.
-/// The supers were killed one after the other: `super-3` lacks some of those rounds, and the leader `super-1` has log
-/// entries that no other super has.
+/// The supers were killed one after the other: `super-3` lacks some of those rounds, and the leader `super-1` has a log
+/// entry that no other super has.
 fn check_killed_group(stored: &Path) {
     eprintln!("checking {}", stored.display());
     let folder = tempfile::tempdir().unwrap();
-    let supers = ["super-1", "super-2", "super-3"].map(|name| Site::new(folder.path(), name));
-    let addresses = supers.each_ref().map(|site| site.grpc.clone());
+    let timeout = format!("ping_timeout_ms = {}\n", stretched(500));
+    let supers = ["super-1", "super-2", "super-3"].map(|name| Site::of_super(folder.path(), name, 1_000, &timeout));
+    let group = format!("{:?}", supers.each_ref().map(|site| &site.grpc));
     for site in &supers {
-        site.configure("super", &addresses);
+        site.edit_config(&format!("[{:?}]", site.grpc), &group);
         unpack(&stored.join(&site.name), &site.folder);
     }
 
