@@ -89,7 +89,7 @@ fn starts_and_an_exclusion_are_stored() {
     let (log, head) = LogFile::open(&disk).unwrap();
     assert_eq!(head.exclusion, Some(exclusion));
     let reader = log.database.begin_read().unwrap();
-    assert_eq!(file_format::read(&reader).unwrap().format, 2, "release 0.1.0 rejects the file");
+    assert_eq!(file_format::read(&reader).unwrap().format, 3, "earlier releases reject the file");
 }
 
 #[test]
