@@ -65,6 +65,23 @@ pub fn build(values: &mut Values) -> Result<Config, ConfigError> {
     Err(ConfigError::new(std::mem::take(&mut values.problems)))
 }
 
+/// The policies of the slots for which the values set a key. Each one is what a super would make of the same section.
+pub fn build_policies(values: &mut Values) -> Result<BTreeMap<Slot, PolicySource>, ConfigError> {
+    let mut named = policies(values);
+    named.retain(|slot, _| names_policy(values, *slot));
+    require_check_component(values, &named);
+
+    let missing = component_paths(&named).filter(|(_, path)| !paths::may_exist(path));
+    let missing: Vec<ConfigProblem> = missing.map(|(slot, path)| missing_component(values, slot, path)).collect();
+    values.problems.extend(missing);
+
+    if named.is_empty() && values.problems.is_empty() {
+        let hint = "write a section such as [policy.ban], with the keys `component` and `config`";
+        values.report("policy", "the file names no policy".into(), hint);
+    }
+    if values.problems.is_empty() { Ok(named) } else { Err(ConfigError::new(std::mem::take(&mut values.problems))) }
+}
+
 fn derive(values: &mut Values) -> Config {
     let role = values.get(&keys::ROLE);
     let mut config = Config::from_values(role, values);
@@ -93,10 +110,7 @@ fn derive(values: &mut Values) -> Config {
 
     config.policies = policies(values);
     config.default_policies = policies(values);
-    config.default_policies.retain(|slot, _| {
-        let (component_key, config_key) = policy_keys(*slot);
-        !values.is_set(&component_key) && !values.is_set(&config_key)
-    });
+    config.default_policies.retain(|slot, _| !names_policy(values, *slot));
 
     config.service = service(values);
     config.tls = tls(values);
@@ -150,6 +164,11 @@ const fn policy_keys(slot: Slot) -> (Key<Option<Component>>, Key<String>) {
         Slot::Signing => (keys::SIGNING_COMPONENT, keys::SIGNING_CONFIG),
         Slot::Check => (keys::CHECK_COMPONENT, keys::CHECK_CONFIG),
     }
+}
+
+fn names_policy(values: &Values, slot: Slot) -> bool {
+    let (component_key, config_key) = policy_keys(slot);
+    values.is_set(&component_key) || values.is_set(&config_key)
 }
 
 fn policies(values: &Values) -> BTreeMap<Slot, PolicySource> {
@@ -226,17 +245,26 @@ fn mode_without_component(values: &Values, config: &Config) -> Option<String> {
 }
 
 fn missing_components(values: &Values, config: &Config) -> Vec<ConfigProblem> {
-    let files = config.policies.iter().filter_map(|(slot, source)| match &source.component {
-        Component::File(path) => Some((policy_keys(*slot).0, path)),
-        Component::Builtin(_) => None,
-    });
+    let missing = component_paths(&config.policies).filter(|(_, path)| !paths::may_exist(path) || path.is_dir());
+    missing.map(|(slot, path)| missing_component(values, slot, path)).collect()
+}
 
-    let missing = files.filter(|(_, path)| !paths::may_exist(path) || path.is_dir()).map(|(key, path)| ConfigProblem {
-        location: values.location(key.name),
-        message: format!("{key}: there is no file {}", path.display()),
-        hint: "paths are relative to the folder of this file; the default is a `builtin:` component".into(),
-    });
-    missing.collect()
+fn component_paths(policies: &BTreeMap<Slot, PolicySource>) -> impl Iterator<Item = (Slot, &Path)> {
+    policies.iter().filter_map(|(slot, source)| match &source.component {
+        Component::File(path) => Some((*slot, path.as_path())),
+        Component::Builtin(_) => None,
+    })
+}
+
+fn missing_component(values: &Values, slot: Slot, path: &Path) -> ConfigProblem {
+    let key = policy_keys(slot).0;
+    let (message, hint) = if path.is_dir() {
+        (format!("{key}: {} is a folder", path.display()), Component::FOLDER_HINT)
+    } else {
+        let hint = "paths are relative to the folder of this file; the default is a `builtin:` component";
+        (format!("{key}: there is no file {}", path.display()), hint)
+    };
+    ConfigProblem { location: values.location(key.name), message, hint: hint.into() }
 }
 
 fn check(values: &mut Values, config: &Config) {
@@ -278,11 +306,15 @@ fn ports_conflict(a: SocketAddr, b: SocketAddr) -> bool {
     a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || is_any_unspecified)
 }
 
-fn check_service_checks(values: &mut Values, config: &Config) {
-    if values.get(&keys::CHECK_CONFIG) != "{}" && !config.policies.contains_key(&Slot::Check) {
+fn require_check_component(values: &mut Values, policies: &BTreeMap<Slot, PolicySource>) {
+    if values.get(&keys::CHECK_CONFIG) != "{}" && !policies.contains_key(&Slot::Check) {
         let hint = "name the component, such as component = \"builtin:check-http\"";
         report_missing(values, &keys::CHECK_CONFIG, &keys::CHECK_COMPONENT, hint);
     }
+}
+
+fn check_service_checks(values: &mut Values, config: &Config) {
+    require_check_component(values, &config.policies);
 
     if config.check_filter.ports.is_empty() {
         let message = format!("{} is empty, so every check would fail", keys::ALLOW_PORTS);

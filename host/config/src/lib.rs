@@ -45,7 +45,7 @@ pub use address::{AddressError, PeerAddress, parse_address};
 pub use checks::HealthConfig;
 pub use command::{CommandLine, ProcessGroup};
 pub use keys::{Config, DEFAULT_HISTORY_BYTES, DEFAULT_MAX_FOLLOWERS};
-pub use load::{EffectiveValue, FILE_BYTES, environment, explain, load, load_complete, parse};
+pub use load::{EffectiveValue, FILE_BYTES, environment, explain, load, load_complete, parse, parse_policies};
 pub use notify::{Audience, Kind, NotifyConfig, WebhookUrl, WebhookUrlError};
 pub use parts::{Component, PolicySource, RecordsConfig, Storage, TlsFiles};
 pub use problem::{ConfigError, ConfigProblem, SourceLocation};

@@ -17,7 +17,13 @@ pub enum Storage {
 pub enum Component {
     /// Built into the binary, by name.
     Builtin(String),
+    /// A component file. For `policy apply` and the demo, it may also be a project's folder.
     File(PathBuf),
+}
+
+impl Component {
+    /// What to do if a super's config names a project's folder.
+    pub const FOLDER_HINT: &'static str = "a super builds no project; move the section into a file for `pingward policy apply FILE`, or name the .wasm file that `pingward policy build DIR` writes";
 }
 
 impl fmt::Display for Component {

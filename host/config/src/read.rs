@@ -38,9 +38,17 @@ pub struct Values {
 impl Values {
     pub fn read(path: &Path, source: &str, env: &[(String, String)]) -> Self {
         let mut values = Self { file: path.into(), ..Self::default() };
-        values.read_file(path, source);
+        values.read_file(path, source, |_| true);
         values.read_environment(env);
         values.warnings = crate::warnings::of_variables(env);
+        values
+    }
+
+    /// Reads only the sections `[policy.SLOT]`. The rest of the file may belong to a node, or to another program.
+    pub fn read_policies(path: &Path, source: &str) -> Self {
+        let mut values = Self { file: path.into(), ..Self::default() };
+        // A misspelt section is read too, and so reported. Otherwise its slot would pass for one that the file omits.
+        values.read_file(path, source, |name| name != "policy_limits" && nearest(name, ["policy", "policies"]).is_some());
         values
     }
 
@@ -77,7 +85,8 @@ impl Values {
         self.problems.push(ConfigProblem { location: self.location(name), message, hint: hint.into() });
     }
 
-    fn read_file(&mut self, path: &Path, source: &str) {
+    /// `is_wanted` chooses among the names at the top of the file.
+    fn read_file(&mut self, path: &Path, source: &str, is_wanted: fn(&str) -> bool) {
         let (table, errors) = DeTable::parse_recoverable(source);
         self.has_syntax_error = !errors.is_empty();
 
@@ -104,7 +113,9 @@ impl Values {
 
         // After a syntax error the rest of the table is a guess, so keys are checked only in valid TOML.
         if !self.has_syntax_error {
-            self.read_table("", table.get_ref(), &|span| SourceLocation::of(path, source, span));
+            let wanted: DeTable<'_> =
+                table.into_inner().into_iter().filter(|(name, _)| is_wanted(name.get_ref())).collect();
+            self.read_table("", &wanted, &|span| SourceLocation::of(path, source, span));
         }
     }
 

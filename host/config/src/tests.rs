@@ -434,6 +434,47 @@ fn the_default_config_is_used_only_for_the_default_component() {
 }
 
 #[test]
+fn a_file_of_policies_names_only_the_slots_of_its_sections() {
+    let text = "title = \"ours\"\n[tool.other]\nkey = 1\n[policy_limits]\nkey = 1\n[policy.signing]\n\
+                [policy.reward]\nconfig = { points_per_round = 7 }\n[policy.ban]\ncomponent = \"builtin:ban-uptime\"\n";
+    let policies = parse_policies(Path::new("policies.toml"), text).unwrap();
+
+    let named: Vec<String> =
+        policies.iter().map(|(slot, source)| format!("{slot} {} {}", source.component, source.config)).collect();
+    assert_eq!(named, [r#"reward builtin:reward-flat {"points_per_round":7}"#, "ban builtin:ban-uptime {}"]);
+}
+
+#[test]
+fn a_mistake_in_a_file_of_policies_does_not_pass_for_an_omitted_slot() {
+    for (text, expected) in [
+        ("[node]\nrole = \"super\"", "the file names no policy"),
+        ("[polcy.ban]\nconfig = {}", "there is no section [polcy]"),
+        ("[policies.ban]\nconfig = {}", "there is no section [policies]"),
+        ("[policy.bans]\nconfig = {}", "did you mean [policy.ban]?"),
+        ("[policy.ban]\nconfg = {}", "did you mean `config`?"),
+        ("[policy.check]\nconfig = { path = \"/\" }", "needs `policy.check.component`"),
+        ("[policy.ban]\ncomponent = \"nowhere\"", "there is no file nowhere"),
+        ("[policy.ban", "this is not TOML"),
+    ] {
+        let error = parse_policies(Path::new("policies.toml"), text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+}
+
+#[test]
+fn a_folder_is_a_component_in_a_file_of_policies_but_not_for_a_super() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("node.toml");
+    let text = "[node]\nrole = \"super\"\n[policy.ban]\ncomponent = \"rule\"\n";
+    std::fs::write(&file, text).unwrap();
+    std::fs::create_dir(dir.path().join("rule")).unwrap();
+
+    assert_eq!(parse_policies(&file, text).unwrap()[&Slot::Ban].component, Component::File(dir.path().join("rule")));
+    let error = load_complete(&file, &[]).unwrap_err().to_string();
+    assert!(error.contains("rule is a folder") && error.contains("`pingward policy apply FILE`"), "{error}");
+}
+
+#[test]
 fn a_component_path_is_relative_to_the_config_and_must_exist() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("node.toml");

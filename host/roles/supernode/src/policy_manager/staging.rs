@@ -239,6 +239,9 @@ impl PolicyManager {
                     Err(error) if config::input::is_too_large(&error) => {
                         refused(format!("{error}; build it with optimisation and without debug information"))
                     }
+                    Err(error) if error.kind() == std::io::ErrorKind::IsADirectory => {
+                        refused(format!("it is a folder: {}", Component::FOLDER_HINT))
+                    }
                     Err(error) => {
                         refused(format!("the file cannot be read: {error}; check the path and its permissions"))
                     }
