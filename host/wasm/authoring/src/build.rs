@@ -91,15 +91,25 @@ pub struct BuildOptions {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BuiltComponent {
-    pub path: PathBuf,
+    pub bytes: Vec<u8>,
     /// SHA-256 of its bytes.
     pub digest: Digest,
-    /// Size in bytes.
-    pub size: usize,
+    /// Whether the same sources and tools always give these bytes. Otherwise only the
+    /// [revision](crate::revision_of) tells whether two builds have the same sources.
+    pub is_reproducible: bool,
     /// Its metadata.
     pub label: Label,
     /// Name and version of the compiler; `None` if the compiler did not record them.
     pub compiler: Option<String>,
+}
+
+impl BuiltComponent {
+    /// Writes to a temporary file and renames it, so that a node that watches the file never reads a partial component.
+    pub fn write(&self, path: &Path) -> Result<(), BuildError> {
+        let temporary = path.with_extension("wasm.tmp");
+        let written = fs::write(&temporary, &self.bytes).and_then(|()| fs::rename(&temporary, path));
+        written.map_err(|source| BuildError::File { path: path.to_path_buf(), source })
+    }
 }
 
 /// Output of a language's build.
@@ -228,9 +238,11 @@ pub enum BuildError {
     },
 }
 
-/// Compiles the package in `dir` and writes the component to `out`, by default `NAME.wasm` in `dir`.
-pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, BuildError> {
-    let CompilerOutput { label, component, compiler } = match Language::of(dir)? {
+/// Compiles the package in `dir`. The component stays in memory: a super may watch the project's component file, and
+/// would activate a draft that is written there.
+pub fn build(dir: &Path, options: &BuildOptions) -> Result<BuiltComponent, BuildError> {
+    let language = Language::of(dir)?;
+    let CompilerOutput { label, component, compiler } = match language {
         Language::Rust => rust::build(dir, options)?,
         Language::C => c::build(dir, options)?,
         Language::JavaScript => javascript::build(dir, options)?,
@@ -240,16 +252,8 @@ pub fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<B
         return Err(BuildError::TooLarge { dir: dir.to_path_buf(), size: component.len() });
     }
 
-    let path = out.map_or_else(|| dir.join(format!("{}.wasm", label.name)), Path::to_path_buf);
-    write(&path, &component).map_err(|source| BuildError::File { path: path.clone(), source })?;
-    Ok(BuiltComponent { path, digest: Digest::of(&component), size: component.len(), label, compiler })
-}
-
-/// Writes to a temporary file and renames it, so that a node that watches the file never reads a partial component.
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("wasm.tmp");
-    fs::write(&temporary, bytes)?;
-    fs::rename(&temporary, path)
+    let is_reproducible = matches!(language, Language::Rust | Language::C);
+    Ok(BuiltComponent { digest: Digest::of(&component), bytes: component, is_reproducible, label, compiler })
 }
 
 /// Creates an empty folder for intermediate files and returns its absolute path.

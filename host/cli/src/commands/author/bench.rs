@@ -31,7 +31,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
   pingward policy bench my-signing.wasm --records 1 --records 512 --bytes 2048
   pingward policy bench my-check.wasm --checks 256 --bytes 65536")]
 pub struct Bench {
-    /// The component file, or builtin:NAME
+    /// The component file, builtin:NAME, or a project's folder, which is built first
     file: PathBuf,
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use authoring::{BuildError, BuildOptions, BuiltComponent, Language};
+use authoring::{BuildOptions, BuiltComponent};
 use clap::Args;
 use commands::failure::Failure;
 use commands::files::{Destination, Existing, OwnFile};
@@ -17,7 +17,8 @@ const COMPONENT: OwnFile = OwnFile { name: "a component", matches: |content| con
 ///
 /// The folder must have the files that `policy new` creates. The language depends on the manifest: Cargo.toml for Rust,
 /// pingward.toml for C, package.json for JavaScript, pyproject.toml for Python. The component is written into the
-/// folder as NAME.wasm. This command installs nothing; it reports missing tools.
+/// folder as NAME.wasm. Other commands that build a folder never write that file. This command installs nothing; it
+/// reports missing tools.
 ///
 /// The tools run in the folder, so its rust-toolchain.toml applies. In Rust and C, the same source and compiler give the
 /// same component. In JavaScript and Python, every build gives another one.
@@ -51,34 +52,27 @@ impl Build {
             || Failure::usage("a component cannot be written to a pipe or a device", "name a file in --out-file");
         let out = destination.as_ref().map(|destination| destination.file().ok_or_else(no_file)).transpose()?;
 
-        let built = build(&self.dir, out, &BuildOptions { locked: self.locked, target_dir: self.target_dir })?;
+        let built = build(&self.dir, &BuildOptions { locked: self.locked, target_dir: self.target_dir })?;
+        let path = out.map_or_else(|| self.dir.join(format!("{}.wasm", built.label.name)), Path::to_path_buf);
+        built.write(&path).map_err(|error| Failure::plain(error.to_string()))?;
 
-        let file = built.path.display().to_string();
+        let file = path.display().to_string();
         let digest = built.digest.to_string();
+        let size = built.bytes.len();
         let answer =
-            serde_json::json!({ "file": file, "component": digest, "bytes": built.size, "compiler": built.compiler });
-        let rows = [
-            ("wrote", file),
-            ("component", digest),
-            ("bytes", built.size.to_string()),
-            ("compiler", field(&built.compiler)),
-        ];
+            serde_json::json!({ "file": file, "component": digest, "bytes": size, "compiler": built.compiler });
+        let rows =
+            [("wrote", file), ("component", digest), ("bytes", size.to_string()), ("compiler", field(&built.compiler))];
         self.output.print(&answer, |_| pairs(&rows))
     }
 }
 
-fn build(dir: &Path, out: Option<&Path>, options: &BuildOptions) -> Result<BuiltComponent, Failure> {
+fn build(dir: &Path, options: &BuildOptions) -> Result<BuiltComponent, Failure> {
     note(&format!("building {}", dir.display()));
-    authoring::build(dir, out, options).map_err(|error| Failure::plain(error.to_string()))
+    authoring::build(dir, options).map_err(|error| Failure::plain(error.to_string()))
 }
 
-/// Builds the project if `path` is the folder of one, and returns its component file. Returns any other path as it is.
-pub fn build_if_project(path: &Path) -> Result<PathBuf, Failure> {
-    if !path.is_dir() || matches!(Language::of(path), Err(BuildError::NoPackage { .. })) {
-        return Ok(path.to_owned());
-    }
-
-    let built = build(path, None, &BuildOptions::default())?;
-    note(&format!("wrote {}", built.path.display()));
-    Ok(built.path)
+/// Builds a project's folder, and leaves its component file as it is.
+pub fn build_trial(dir: &Path) -> Result<BuiltComponent, Failure> {
+    build(dir, &BuildOptions::default())
 }

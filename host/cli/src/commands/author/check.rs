@@ -20,7 +20,9 @@ use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use super::fault::explain_fault;
 use super::inspect::{description_json, join_or_none, memory_text, reasons_text};
 use super::overrides::SettingOverrides;
-use crate::commands::author::component::{create_engine, read_component, read_config, rejected, slot_of};
+use crate::commands::author::component::{
+    create_engine, read_built_component, read_component, read_config, rejected, slot_of,
+};
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
 ///
@@ -31,7 +33,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
   pingward policy check my-ban.wasm --policy-config '{\"ban\":5}'
   pingward policy check my-ban.wasm --slot ban --policy-config config.json")]
 pub struct Check {
-    /// The component file, or builtin:NAME
+    /// The component file, builtin:NAME, or a project's folder, which is built first
     file: PathBuf,
     /// The policy's slot; the default is the slot that the component was built for
     #[arg(long, value_parser = slot)]
@@ -144,8 +146,8 @@ pub fn explain_self_test_fault(
 /// Checks whether nodes would accept the policy that a config names for a slot.
 pub fn check_configured_policy(slot: Slot, source: &PolicySource, settings: &Settings) -> Result<(), Failure> {
     let bytes = match &source.component {
-        Component::File(file) => read_component(file)?,
-        Component::Builtin(name) => read_component(Path::new(&format!("builtin:{name}")))?,
+        Component::File(file) => read_built_component(file)?,
+        Component::Builtin(name) => read_built_component(Path::new(&format!("builtin:{name}")))?,
     };
     let admitted = policy::admit(&create_engine()?, slot, &bytes, &source.config, &settings.policy_limits()).map_err(
         |findings| rejected(&format!("nodes would reject the {slot} policy {}", source.component), &findings),

@@ -14,6 +14,8 @@ use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::interface::Slot;
 use kernel::policies::upload::is_large;
 
+use super::build::build_trial;
+
 /// The engine of every command.
 pub fn create_engine() -> Result<policy::Engine, Failure> {
     let announce = |size: usize| {
@@ -49,12 +51,17 @@ pub fn slot_of(engine: &policy::Engine, bytes: &[u8], file: &Path) -> Result<Slo
     })
 }
 
-/// Reads a component file, or returns the builtin that `builtin:NAME` names.
-pub fn read_component(file: &Path) -> Result<Vec<u8>, Failure> {
+/// The component that a command names: a file, `builtin:NAME`, or a project's folder, which is built.
+pub fn read_component(path: &Path) -> Result<Vec<u8>, Failure> {
+    if path.is_dir() { Ok(build_trial(path)?.bytes) } else { read_built_component(path) }
+}
+
+/// Reads a component file, or returns the builtin that `builtin:NAME` names. Like a super, it builds no folder.
+pub fn read_built_component(file: &Path) -> Result<Vec<u8>, Failure> {
     // `policy backtest` has this form, because it takes several policies.
     if let Some((component, _)) = file.to_str().and_then(|text| text.split_once('='))
         && !file.exists()
-        && (component.starts_with("builtin:") || Path::new(component).is_file())
+        && (component.starts_with("builtin:") || Path::new(component).exists())
     {
         let hint = format!("name only {component}, and give its config with --policy-config");
         return Err(Failure::new("this command takes no config after `=`", hint).at(file.display().to_string()));

@@ -16,7 +16,8 @@ const MAX_SHOWN: usize = 8;
 /// Maximum number of names to try for a new file.
 const MAX_NAMES: usize = 1_000;
 
-/// Finds the fewest members that cause the same fault, shows them, and writes a case beside the component.
+/// Finds the fewest members that cause the same fault, shows them, and writes a case beside the component, or into
+/// the project if `component` is its folder.
 pub fn explain_fault(
     engine: &Engine,
     bytes: &[u8],
@@ -39,7 +40,7 @@ pub fn explain_fault(
 
     let stem = component.file_stem().map_or_else(|| "rule".into(), |stem| stem.to_string_lossy().to_string());
     let text = smallest.call.to_case();
-    match write_new_file(component.parent().unwrap_or(Path::new("")), &format!("{stem}.fault"), &text) {
+    match write_new_file(cases_folder(component), &format!("{stem}.fault"), &text) {
         Ok(path) => output.explain(&format!(
             "      wrote {path}; run it: pingward policy test {component} --cases {path}\n",
             path = path.display(),
@@ -47,6 +48,11 @@ pub fn explain_fault(
         )),
         Err(error) => output.explain(&format!("      no case was written: {error}\n")),
     }
+}
+
+/// The folder with the cases of a component file or a project.
+pub fn cases_folder(component: &Path) -> &Path {
+    if component.is_dir() { component } else { component.parent().unwrap_or(Path::new("")) }
 }
 
 /// Describes the members that cause a fault.

@@ -18,7 +18,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 #[command(after_help = "Example:
   pingward policy inspect my-ban.wasm")]
 pub struct Inspect {
-    /// The component file, or builtin:NAME
+    /// The component file, builtin:NAME, or a project's folder, which is built first
     file: PathBuf,
     /// The policy's config, which its description may depend on: JSON or TOML, or a file with it
     #[arg(long = "policy-config", value_name = "JSON|TOML|FILE|-", default_value = "{}")]

@@ -1,8 +1,8 @@
 //! `pingward policy test`: runs a policy's test cases, and shows differences and faults.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use authoring::CaseError;
+use authoring::{Case, CaseError, CaseResult};
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
@@ -12,13 +12,15 @@ use commands::options::values::slot;
 use commands::text::{pluralize, print};
 use kernel::Settings;
 use kernel::policies::interface::Slot;
+use policy::Engine;
 use serde_json::json;
 
-use super::build::build_if_project;
 use super::capture::MAX_CASES_BYTES;
-use super::fault::explain_fault;
+use super::fault::{cases_folder, explain_fault};
 use crate::commands::author::check::explain_self_test_fault;
 use crate::commands::author::component::{create_engine, read_component, read_config, slot_of};
+
+const CASES_FILE: &str = "cases.toml";
 
 /// Run a policy's test cases, and show where its decisions differ from the expected ones
 ///
@@ -35,7 +37,7 @@ use crate::commands::author::component::{create_engine, read_component, read_con
 pub struct Test {
     /// The component file, builtin:NAME, or a project's folder, which is built first
     file: PathBuf,
-    /// The file with the cases; the default is cases.toml beside the component
+    /// The file with the cases; the default is cases.toml in the project, or beside the component
     #[arg(long, value_name = "FILE")]
     cases: Option<PathBuf>,
     /// The policy's slot; the default is the slot that the component was built for
@@ -50,78 +52,143 @@ pub struct Test {
 
 impl Test {
     pub fn run(self) -> Result<(), Failure> {
-        let component = build_if_project(&self.file)?;
-        let bytes = read_component(&component)?;
-        let file = self.cases.unwrap_or_else(|| component.with_file_name("cases.toml"));
-        let location = file.display().to_string();
-        let text = read_text(&file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
+        let bytes = read_component(&self.file)?;
+        let file = self.cases.unwrap_or_else(|| cases_folder(&self.file).join(CASES_FILE));
+        let cases = read_cases(&file)?;
         let config = self.config.as_deref().map(read_config).transpose()?;
-        let cases = authoring::cases(&text).map_err(|error| case_failure(&error, &location))?;
 
         let engine = create_engine()?;
         let slot = match self.slot {
             Some(slot) => slot,
-            None => slot_of(&engine, &bytes, &component)?,
+            None => slot_of(&engine, &bytes, &self.file)?,
         };
 
-        let mut failed_count = 0;
-        let mut rows = Vec::new();
-        let count = cases.len();
+        let runner =
+            CaseRunner { engine: &engine, slot, bytes: &bytes, source: &self.file, config, output: self.output };
+        let is_table = self.output.output == Format::Table;
+        let report = runner.run(file, cases, |_| is_table)?;
+
+        if !is_table {
+            let rows: Vec<_> = report.results.iter().map(result_json).collect();
+            print(&format!("{:#}\n", json!({ "slot": slot.name(), "failed": report.failed(), "cases": rows })))?;
+        }
+        report.require_passed()?;
+        if is_table {
+            print(&format!("{}, all as expected\n", pluralize(&report.total(), "case", "cases")))?;
+        }
+        Ok(())
+    }
+}
+
+/// The results of a file with cases.
+#[derive(Debug)]
+pub struct CaseReport {
+    file: PathBuf,
+    results: Vec<CaseResult>,
+}
+
+impl CaseReport {
+    pub fn total(&self) -> usize {
+        self.results.len()
+    }
+
+    pub fn failed(&self) -> usize {
+        self.results.iter().filter(|result| !result.passed()).count()
+    }
+
+    pub fn require_passed(&self) -> Result<(), Failure> {
+        if self.failed() == 0 {
+            return Ok(());
+        }
+
+        let message = format!("not as expected: {} of {}", self.failed(), pluralize(&self.total(), "case", "cases"));
+        Err(Failure::new(message, "fix the policy, or the case's expectations").at(self.file.display().to_string()))
+    }
+}
+
+/// Runs the cases of the project in `dir` on its component, and shows those that fail. `None` if it has no cases.
+pub fn run_project_cases(
+    engine: &Engine,
+    dir: &Path,
+    slot: Slot,
+    bytes: &[u8],
+    output: OutputOptions,
+) -> Result<Option<CaseReport>, Failure> {
+    let file = dir.join(CASES_FILE);
+    if !config::paths::may_exist(&file) {
+        return Ok(None);
+    }
+
+    let cases = read_cases(&file)?;
+    let runner = CaseRunner { engine, slot, bytes, source: dir, config: None, output };
+    runner.run(file, cases, |result| !result.passed()).map(Some)
+}
+
+fn read_cases(file: &Path) -> Result<Vec<Case>, Failure> {
+    let text = read_text(file, "the cases", MAX_CASES_BYTES as u64, "name a file with test cases: --cases FILE")?;
+    authoring::cases(&text).map_err(|error| case_failure(&error, file))
+}
+
+struct CaseRunner<'a> {
+    engine: &'a Engine,
+    slot: Slot,
+    bytes: &'a [u8],
+    /// The component's file or project, as the user named it.
+    source: &'a Path,
+    /// Replaces the config of each case.
+    config: Option<String>,
+    output: OutputOptions,
+}
+
+impl CaseRunner<'_> {
+    /// Runs the cases, which come from `file`. Prints each result that `is_shown` selects, and explains unexpected faults.
+    fn run(
+        &self,
+        file: PathBuf,
+        cases: Vec<Case>,
+        is_shown: impl Fn(&CaseResult) -> bool,
+    ) -> Result<CaseReport, Failure> {
+        let mut results = Vec::new();
         for case in cases {
-            let case = match &config {
-                Some(config) => case.with_config(config.clone()),
-                None => case,
-            };
-
-            let result = match case.run(&engine, slot, &bytes) {
-                Ok(result) => result,
-                Err(error) => {
-                    if let CaseError::Refused { config, findings, .. } = &error {
-                        let settings = Settings::default();
-                        let call = (slot, config.as_str(), &settings);
-                        explain_self_test_fault(&engine, call, &bytes, &component, findings, self.output)?;
-                        if self.config.is_none() && config != "{}" {
-                            let hint = "the config is from the case; use another one with `--policy-config JSON`, such as \
-                                        `--policy-config '{}'`";
-                            return Err(Failure { hint: Some(hint.into()), ..case_failure(&error, &location) });
-                        }
-                    }
-                    return Err(case_failure(&error, &location));
-                }
-            };
-
-            if self.output.output == Format::Table {
-                print(&result_text(&result))?;
+            let result = self.run_case(&file, case)?;
+            if is_shown(&result) {
+                self.output.explain(&result_text(&result))?;
             }
             if let Some(failing) = &result.failed_call {
-                explain_fault(&engine, &bytes, &component, failing, self.output)?;
+                explain_fault(self.engine, self.bytes, self.source, failing, self.output)?;
             }
+            results.push(result);
+        }
+        Ok(CaseReport { file, results })
+    }
 
-            failed_count += usize::from(!result.passed());
-            rows.push(json!({
-                "name": result.name, "passed": result.passed(), "differences": result.differences,
-                "faults": result.faults, "log": result.log, "omitted_log_lines": result.omitted_log_lines,
-                "fuel": result.fuel,
-            }));
-        }
+    fn run_case(&self, file: &Path, case: Case) -> Result<CaseResult, Failure> {
+        let case = match &self.config {
+            Some(config) => case.with_config(config.clone()),
+            None => case,
+        };
+        let error = match case.run(self.engine, self.slot, self.bytes) {
+            Ok(result) => return Ok(result),
+            Err(error) => error,
+        };
 
-        if self.output.output == Format::Json {
-            print(&format!("{:#}\n", json!({ "slot": slot.name(), "failed": failed_count, "cases": rows })))?;
+        if let CaseError::Refused { config, findings, .. } = &error {
+            let settings = Settings::default();
+            let call = (self.slot, config.as_str(), &settings);
+            explain_self_test_fault(self.engine, call, self.bytes, self.source, findings, self.output)?;
+            if self.config.is_none() && config != "{}" {
+                let hint = "the config is from the case; use another one with `--policy-config JSON`, such as \
+                            `--policy-config '{}'`";
+                return Err(Failure { hint: Some(hint.into()), ..case_failure(&error, file) });
+            }
         }
-        match failed_count {
-            0 if self.output.output == Format::Json => Ok(()),
-            0 => print(&format!("{}, all as expected\n", pluralize(&count, "case", "cases"))),
-            _ => Err(Failure::new(
-                format!("not as expected: {failed_count} of {}", pluralize(&count, "case", "cases")),
-                "fix the policy, or the case's expectations",
-            )
-            .at(location)),
-        }
+        Err(case_failure(&error, file))
     }
 }
 
 /// The reason why cases cannot run, with the position in their file.
-fn case_failure(error: &CaseError, file: &str) -> Failure {
+fn case_failure(error: &CaseError, file: &Path) -> Failure {
+    let file = file.display();
     let location =
         error.position().map_or_else(|| file.to_string(), |(line, column)| format!("{file}:{line}:{column}"));
     let message = printable(&error.to_string());
@@ -131,7 +198,15 @@ fn case_failure(error: &CaseError, file: &str) -> Failure {
     }
 }
 
-fn result_text(result: &authoring::CaseResult) -> String {
+fn result_json(result: &CaseResult) -> serde_json::Value {
+    json!({
+        "name": result.name, "passed": result.passed(), "differences": result.differences,
+        "faults": result.faults, "log": result.log, "omitted_log_lines": result.omitted_log_lines,
+        "fuel": result.fuel,
+    })
+}
+
+fn result_text(result: &CaseResult) -> String {
     let mut text = if result.passed() {
         // A case with a fault passes only if it expects the fault.
         let fault = result.faults.first().map_or_else(String::new, |fault| format!(" (failed as expected in {fault})"));
@@ -163,7 +238,7 @@ mod tests {
     #[test]
     fn omitted_log_lines_are_counted() {
         let text = |omitted_log_lines| {
-            result_text(&authoring::CaseResult {
+            result_text(&CaseResult {
                 name: "a case".into(),
                 differences: Vec::new(),
                 faults: Vec::new(),

@@ -328,7 +328,7 @@ mod tests {
         let bytes = fs::read(root.join("plugins/prebuilt/cookbook/ripe-atlas-js.wasm")).unwrap();
 
         assert_eq!(
-            policy::annotation(&bytes, "revision").map(str::to_owned),
+            crate::revision_of(&bytes).map(str::to_owned),
             Some(revision(&manifest.tools.componentize.unwrap(), &sources)),
             "its source, the SDK or the contract changed: run `.ci/generate components` with node installed, and commit"
         );

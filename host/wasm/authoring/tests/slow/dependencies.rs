@@ -39,7 +39,7 @@ fn project_with(folder: &Path, dependency: &str) -> PathBuf {
 
 fn build_project(dir: &Path) -> Result<(), BuildError> {
     // The projects have one name, so in a shared folder one could get the other's module.
-    build(dir, None, &BuildOptions { target_dir: Some(dir.join("target")), locked: false }).map(drop)
+    build(dir, &BuildOptions { target_dir: Some(dir.join("target")), locked: false }).map(drop)
 }
 
 /// The cause, and the indented lines of the cure.

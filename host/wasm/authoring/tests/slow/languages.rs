@@ -104,8 +104,8 @@ fn build_template_in_c(slot: Slot) -> Option<Vec<u8>> {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("rule");
     project(&dir, "rule", slot, Language::C).unwrap();
-    match build(&dir, None, &BuildOptions::default()) {
-        Ok(built) => Some(std::fs::read(built.path).unwrap()),
+    match build(&dir, &BuildOptions::default()) {
+        Ok(built) => Some(built.bytes),
         Err(error @ BuildError::NoTool { .. }) => {
             test_support::skip(&format!("the template in C was not compared with the one in Rust: {error}"));
             None

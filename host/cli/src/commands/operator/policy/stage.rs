@@ -30,7 +30,6 @@ use super::approve::{approve_command, current_approvals, signers_line, signers_t
 use super::readiness::Progress;
 use super::shadow::shadow_text;
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
-use crate::commands::author::build::build_if_project;
 use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{
     canonical_config, patched_config, read_component, read_policy_config, whole_config,
@@ -95,8 +94,7 @@ impl Stage {
             return Err(Failure::usage("there is nothing to stage", "name a component, a --policy-config, or both"));
         }
 
-        let file = self.file.as_deref().map(build_if_project).transpose()?;
-        let component = file.as_deref().map(read_component).transpose()?;
+        let component = self.file.as_deref().map(read_component).transpose()?;
         let api = self.connection.operator_api()?;
 
         // A command that fails may have staged the policy too, unless the super has not admitted it.
