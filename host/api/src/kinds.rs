@@ -46,6 +46,22 @@ named_enum! {
 }
 
 named_enum! {
+    /// The `kind` of a concern about a candidate policy.
+    pub enum ConcernKind {
+        Faults = "faults",
+        PaysNobody = "pays_nobody",
+        ExcludesMost = "excludes_most",
+        FailsEveryNode = "fails_every_node",
+        ReplacesScheduled = "replaces_scheduled",
+        ReplacedAfterFaults = "replaced_after_faults",
+        /// The super could not try the policy, which is no pass.
+        NoResult = "no_result",
+        /// Such as abandoned memory, refused records or another fee.
+        Other = "other",
+    }
+}
+
+named_enum! {
     /// Who changed a standing, if it was no operator.
     pub enum AutomaticMove {
         Policy = "policy",

@@ -407,6 +407,26 @@ pub struct ActivateBody {
     pub reason: String,
 }
 
+/// An activation of staged policies in several slots: all or none.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ActivateAllBody {
+    /// Digests of the staged policies, at most one for each slot.
+    pub digests: Vec<String>,
+    /// The first round that they decide; the default is the latest of their earliest rounds.
+    pub round: Option<u64>,
+    /// Skip the notice period of `guardrails.notice_rounds`. The change log records the emergency, and all nodes are
+    /// notified of it.
+    #[serde(default)]
+    pub emergency: bool,
+    /// Reason for the change log, at most 200 characters.
+    #[serde(default)]
+    pub reason: String,
+    /// Schedule nothing: check the request, and return the round and the verdict on each policy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dry_run: bool,
+}
+
 /// The policy to simulate.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

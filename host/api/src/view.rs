@@ -56,6 +56,7 @@ mod summary;
 mod tests;
 mod units;
 mod validators;
+mod verdict;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -140,7 +141,7 @@ pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, Vers
 pub use shadow::{
     DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView, WorstStandingView,
 };
-pub use staging::{DryRunView, PolicyWarnings, Rehearsed, RemovedView, StagedView, TrialView};
+pub use staging::{DryRunView, Rehearsed, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateFilter, StateView};
 pub use statements::{HoldingView, StatementView, StatementsView, ValidatorProgress};
 pub use status::{
@@ -150,6 +151,7 @@ pub use status::{
 pub use summary::{HeldMember, MemberCounts, MemberSummary, NodeCounts};
 pub use units::Unit;
 pub use validators::{CopiesView, UnsealedView, ValidatorView, ValidatorsView};
+pub use verdict::{ActivatedPolicies, PolicyConcern, PolicyVerdict, PolicyWarnings};
 
 /// Why no value of a view fails to serialize. A `PathBuf` or a `u128` could, so a view has them as text.
 const ALWAYS_JSON: &str = "a view has only texts, numbers of up to 64 bits, lists, and maps with text keys";

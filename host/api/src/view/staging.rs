@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{ApprovalsView, CheckView, Difference, HandoverView, PolicyAbout, ReplicaView, ShadowView};
+use super::{ApprovalsView, CheckView, Difference, HandoverView, PolicyAbout, PolicyVerdict, ReplicaView, ShadowView};
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -49,11 +49,12 @@ pub struct StagedView {
     pub about: PolicyAbout,
     /// What changes if it replaces the active policy.
     pub diff: Vec<Difference>,
-    /// What to know before an activation, such as a fault in a rehearsal, or that the policy would have paid nobody in the
-    /// last round. It is staged anyway.
+    /// The texts of the verdict's concerns, such as a fault in a rehearsal. The policy is staged anyway.
     pub warnings: Vec<String>,
     /// What the policy was tried on; null for a check.
     pub rehearsed: Option<Rehearsed>,
+    /// What speaks against its activation. Absent from a super of release 0.15.0.
+    pub verdict: Option<PolicyVerdict>,
 }
 
 /// What a policy was tried on. A fault can hide in any branch that these calls have not reached.
@@ -104,15 +105,6 @@ impl Rehearsed {
     }
 }
 
-/// The result of trying a stored policy.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-pub struct PolicyWarnings {
-    /// What to know before its activation, as in the answer to its upload.
-    pub warnings: Vec<String>,
-    /// What the policy was tried on; null for a check, and while this super is compiling it.
-    pub rehearsed: Option<Rehearsed>,
-}
-
 /// A candidate that was replaced by a newer one.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RemovedView {
@@ -146,6 +138,9 @@ pub struct DryRunView {
     /// The result of `try_on`; absent without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialView>,
+    /// What speaks against its activation. Absent with `try_on`, and unless a super of release 0.16.0 or later has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<PolicyVerdict>,
 }
 
 /// One check of a member's service, which counts for nothing.
