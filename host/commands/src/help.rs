@@ -57,7 +57,7 @@ const PROGRAM_GROUPS: &[Group] = &[
 
 const POLICY_GROUPS: &[Group] = &[
     ("For authors", &["new", "build", "check", "inspect", "test", "bench", "capture", "backtest"]),
-    ("For operators", &["builtins", "list", "stage", "status", "shadow", "activate", "accept", "rollback"]),
+    ("For operators", &["builtins", "list", "apply", "stage", "status", "shadow", "activate", "accept", "rollback"]),
     ("For approvers", &["approve", "approvers"]),
 ];
 

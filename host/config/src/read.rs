@@ -48,7 +48,7 @@ impl Values {
     pub fn read_policies(path: &Path, source: &str) -> Self {
         let mut values = Self { file: path.into(), ..Self::default() };
         // A misspelt section is read too, and so reported. Otherwise its slot would pass for one that the file omits.
-        values.read_file(path, source, |name| name != "policy_limits" && nearest(name, ["policy", "policies"]).is_some());
+        values.read_file(path, source, |name| nearest(name, ["policy", "policies"].into_iter()).is_some());
         values
     }
 

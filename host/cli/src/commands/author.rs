@@ -12,4 +12,5 @@ pub mod fault;
 pub mod inspect;
 pub mod new;
 mod overrides;
+pub mod policy_file;
 pub mod test;

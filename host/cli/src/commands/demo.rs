@@ -8,14 +8,17 @@ use clap::Args;
 use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
-use config::PolicySource;
 use config::json::ConfigInput;
+use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::policies::interface::Slot;
+use tempfile::TempDir;
 
+use crate::commands::author::build::build_trial;
 use crate::commands::author::check::check_configured_policy;
 use crate::commands::author::component::{patched_config, read_config_input, whole_config};
+use crate::commands::author::policy_file::read_policy_file;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
 use crate::text::pluralize;
@@ -40,6 +43,7 @@ Examples:
   pingward demo --for 20s
   pingward demo --supers 3
   pingward demo --followers 100 --flaky 5 --rest 127.0.0.1:0
+  pingward demo --policies policies.toml
   pingward demo --policy ban=my-ban.wasm
   pingward demo --policy-config 'ban={\"ban\":5}'
   echo 'kill follower-1' | pingward demo --for 20s")]
@@ -68,7 +72,10 @@ pub struct Demo {
     /// Stop after this time
     #[arg(long = "for", value_name = "DURATION", value_parser = run_seconds)]
     duration: Option<u64>,
-    /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file or builtin:NAME; repeatable
+    /// Use the policies of a file for `pingward policy apply`; other slots keep those of the demo
+    #[arg(long = "policies", value_name = "FILE", conflicts_with_all = ["policies", "policy_configs"])]
+    policy_file: Option<PathBuf>,
+    /// Use another policy for a slot (`reward`, `ban`, `signing` or `check`): a .wasm file, a project's folder or builtin:NAME; repeatable
     #[arg(long = "policy", value_name = "SLOT=FILE", value_parser = policy)]
     policies: Vec<(Slot, PolicySource)>,
     /// Change keys of a slot's config, or with --policy give the whole config: JSON or TOML, or @FILE with it; repeatable
@@ -109,16 +116,41 @@ fn policy_config(text: &str) -> Result<(Slot, ConfigInput), String> {
     Ok((slot, config))
 }
 
+/// Replaces each project's folder by a build of it, because a super reads only component files. The builds are deleted
+/// when the result is dropped.
+fn build_projects(policies: &mut [(Slot, PolicySource)]) -> Result<Vec<TempDir>, Failure> {
+    let mut builds = Vec::new();
+    for (_, source) in policies {
+        let Component::File(path) = &mut source.component else { continue };
+        if !path.is_dir() {
+            continue;
+        }
+
+        let built = build_trial(path)?;
+        let folder = tempfile::tempdir()
+            .map_err(|error| Failure::new(format!("cannot create a temporary folder: {error}"), "check TMPDIR"))?;
+        *path = folder.path().join(format!("{}.wasm", built.label.name));
+        built.write(path).map_err(|error| Failure::plain(error.to_string()))?;
+        builds.push(folder);
+    }
+    Ok(builds)
+}
+
 impl Demo {
     pub fn run(self) -> Result<(), Failure> {
-        let options = self.options()?;
+        let mut options = self.options()?;
+        let _builds = build_projects(&mut options.policies)?;
 
         // Report a wrong config now, and not in the middle of the cluster's start.
         for (slot, source) in &options.policies {
-            if self.policy_configs.iter().any(|(named, _)| named == slot) {
-                check_configured_policy(*slot, source, &Settings::default())
-                    .map_err(|failure| failure.at(format!("--policy-config {slot}=...")))?;
-            }
+            let location = match &self.policy_file {
+                Some(file) => file.display().to_string(),
+                None if self.policy_configs.iter().any(|(named, _)| named == slot) => {
+                    format!("--policy-config {slot}=...")
+                }
+                None => continue,
+            };
+            check_configured_policy(*slot, source, &Settings::default()).map_err(|failure| failure.at(location))?;
         }
 
         // Hide warnings that are normal in the demo: flaky followers are rejected, record streams to killed supers are
@@ -167,7 +199,10 @@ impl Demo {
     fn options(&self) -> Result<Options, Failure> {
         self.check_options()?;
 
-        let mut policies = self.policies.clone();
+        let mut policies = match &self.policy_file {
+            Some(file) => Vec::from_iter(read_policy_file(file)?),
+            None => self.policies.clone(),
+        };
         for (slot, input) in &self.policy_configs {
             if let Some((_, source)) = policies.iter_mut().find(|(named, _)| named == slot) {
                 source.config = whole_config(input)?;
@@ -251,6 +286,7 @@ mod tests {
             ("--validators 65", "0..=64"),
             ("--flaky 9", "--flaky 9 is more than 8 followers"),
             ("--policy ban=a --policy ban=b", "names the slot ban twice"),
+            ("--policies a.toml --policy ban=a", "cannot be used with"),
             ("--policy dance=a", "the slots are `reward`, `ban`"),
             ("--policy ban", "write SLOT=FILE"),
             ("--policy-config ban", "write SLOT=JSON"),

@@ -318,6 +318,8 @@ fn commands_of_the_documentation_are_valid() {
         "claim --key node.key --amount all",
         "claim --key node.key --amount 5 --to 00 --sequence 7",
         "policy list",
+        "policy apply policies.toml --check",
+        "demo --policies policies.toml",
         "policy new my-rule --slot ban --lang rust",
         "policy new my-rule --slot ban --lang c",
         "policy new my-rule --slot reward --lang js",

@@ -30,7 +30,7 @@ use commands::text::{note, pluralize};
 use document::Document;
 pub use dry_run::{DryRun, dry_run};
 use history::History;
-pub use history::fetch;
+pub use history::{fetch, no_rounds};
 use kernel::Command;
 use kernel::policies::interface::Slot;
 use kernel::replay::backtest::{Run, Score, Step};
@@ -142,7 +142,7 @@ impl Backtest {
             hint: failure.hint.map(|hint| format!("{hint}; without a cluster, use --trace CSV")),
             ..failure
         })?;
-        let mut history = History::open(&api, &self.period.filter())?.ok_or_else(history::no_rounds)?;
+        let mut history = History::open(&api, &self.period.filter())?.ok_or_else(no_rounds)?;
 
         let library = Library::new(history.settings(), Some(api))?;
         let policies = self.load(&library)?;

@@ -6,9 +6,14 @@ use serde_json::Value;
 
 /// The values that change, one in each line, to follow a message that has no line break yet.
 pub fn diff_lines(diff: &[Difference]) -> String {
+    diff_texts(diff).iter().map(|text| format!("\n  {text}")).collect()
+}
+
+/// A text for each value that changes.
+pub fn diff_texts(diff: &[Difference]) -> Vec<String> {
     let has_other_component = diff.iter().any(|difference| difference.key == COMPONENT_KEY);
     let shown = diff.iter().filter(|difference| !(has_other_component && is_obsolete_key(difference)));
-    shown.map(|difference| format!("\n  {}", field(&without_needless_hashes(difference)))).collect()
+    shown.map(|difference| field(&without_needless_hashes(difference))).collect()
 }
 
 /// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.

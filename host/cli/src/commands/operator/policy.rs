@@ -2,6 +2,7 @@
 //! submodules.
 
 mod activate;
+mod apply;
 mod approve;
 pub mod approvers;
 pub mod find;
@@ -10,6 +11,7 @@ mod shadow;
 mod stage;
 mod status;
 pub mod switches;
+mod upload;
 
 use api::kinds::PolicyState;
 use api::problem::Code;
@@ -30,6 +32,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use self::activate::{Activate, confirm_swap, handover_text};
+use self::apply::Apply;
 use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use self::approvers::Approvers;
 use self::shadow::ShadowPolicy;
@@ -59,6 +62,7 @@ pub enum Policy {
     Backtest(Box<Backtest>),
     Builtins(Builtins),
     List(List),
+    Apply(Box<Apply>),
     Stage(Box<Stage>),
     Status(Status),
     Shadow(ShadowPolicy),
@@ -82,6 +86,7 @@ impl Policy {
             Self::Backtest(backtest) => backtest.run(),
             Self::Builtins(builtins) => builtins.run(),
             Self::List(list) => block_on(list.run()),
+            Self::Apply(apply) => apply.run(),
             Self::Stage(stage) => block_on(stage.run()),
             Self::Status(status) => block_on(status.run()),
             Self::Shadow(shadow) => block_on(shadow.run()),

@@ -8,7 +8,7 @@ use jiff::civil::Date;
 use store::RoundFilter;
 
 /// The rounds to simulate.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 pub struct PeriodOptions {
     /// Start at a round, a date in UTC, a time such as 2026-01-31T12:00:00Z, or a duration before the end such as 7d
     #[arg(long = "from", value_name = "WHEN", value_parser = since)]

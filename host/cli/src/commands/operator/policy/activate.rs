@@ -1,10 +1,13 @@
-//! Activates a policy, for `policy activate` and for `policy stage --activate`.
+//! Activates policies, for `policy activate`, `policy stage --activate` and `policy apply`.
 
 use std::time::Duration;
 
 use api::problem::Code;
-use api::request::ActivateBody;
-use api::view::{AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyWarnings, StagedView, Status};
+use api::request::{ActivateAllBody, ActivateBody};
+use api::view::{
+    ActivatedPolicies, AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyVerdict, PolicyWarnings, StagedView,
+    Status,
+};
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
@@ -13,6 +16,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
 use commands::text::{field, note, sentences};
+use futures_util::future::select_all;
 use http::Method;
 use kernel::checks::CheckMode;
 use kernel::policies::interface::Slot;
@@ -35,8 +39,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
 /// them must have signed the policy, also in an emergency.
 ///
-/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes, refuse most records or
-/// abandon the memory of an earlier policy, the command warns and asks.
+/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes, refuse most records, fail
+/// every node's check, abandon the memory of an earlier policy or replace a scheduled change, the command warns and asks.
 ///
 /// `pingward policy stage --activate` stages and activates in one command.
 #[derive(Debug, Args)]
@@ -60,7 +64,10 @@ impl Activate {
         let api = self.connection.operator_api()?;
         let (slot, digest) = find_policy(&api, &self.digest).await?;
         confirm_swap(&api, slot, &digest, self.confirm).await?;
-        let Activation { answer, summary, details } = self.options.activate(&api, slot, &digest).await?;
+
+        let effects = Effects::read(&api, slot, &digest).await?;
+        let scheduled = self.options.schedule(&api, &[(slot, digest.as_str())]).await?;
+        let Activation { answer, summary, details } = effects.describe(slot, &digest, scheduled);
         self.connection.output.print(&answer, |_| sentences(&(summary + &details)))
     }
 }
@@ -91,7 +98,46 @@ pub struct Activation {
     details: String,
 }
 
+/// The super's answer to an activation.
+pub struct Scheduled {
+    answer: Value,
+    /// The first round that the policies decide.
+    pub round: u64,
+}
+
+/// What the activation of a policy changes. It is read first, because the policy may be active soon afterwards.
+struct Effects {
+    /// Continues the summary.
+    remark: String,
+    details: String,
+}
+
+impl Effects {
+    async fn read(api: &ApiClient, slot: Slot, digest: &str) -> Result<Self, Failure> {
+        let policies = api.read("/v1/policies").await?;
+        let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
+        let details = policy.map(|policy| diff_lines(&policy.diff) + &signers_line(policy.approvals.as_ref()));
+
+        let mode = if slot == Slot::Check { mode_text(api).await } else { None };
+        let remark = match mode {
+            Some(mode) => format!("; {mode}"),
+            None => handover_text(policy.and_then(|policy| policy.handover.as_ref())),
+        };
+        Ok(Self { remark, details: details.unwrap_or_default() })
+    }
+
+    fn describe(self, slot: Slot, digest: &str, Scheduled { answer, round }: Scheduled) -> Activation {
+        let summary = format!("{digest} decides the {slot} slot from round {round} on{}", self.remark);
+        Activation { answer, summary, details: self.details }
+    }
+}
+
 impl ActivationOptions {
+    /// An activation in the earliest round that the notice period allows.
+    pub const fn earliest(reason: String) -> Self {
+        Self { round: None, delay: None, emergency: false, reason }
+    }
+
     /// Activates a policy that was just staged, once the cluster accepts it.
     pub async fn activate_when_ready(
         &self,
@@ -114,53 +160,68 @@ impl ActivationOptions {
             return Ok(Activation { answer: json!({ "round": null }), summary, details: String::new() });
         }
 
-        ask_after(&staged.warnings, confirm)?;
-        let mut progress = Progress::new(api, slot, digest);
-        // The others compile about as long as the first super did. A leader that is not ready in time must step down.
-        let patience = PATIENCE.max(2 * staging_time);
-        progress.wait_at_most(if self.emergency { Duration::ZERO } else { patience }).await?;
+        ask_after(&staged.verdict(), confirm)?;
+        let effects = Effects::read(api, slot, digest).await?;
+        let scheduled = self.schedule_when_ready(api, &[(slot, digest)], staging_time).await?;
+        Ok(effects.describe(slot, digest, scheduled))
+    }
 
-        let activation = loop {
-            match self.activate(api, slot, digest).await {
-                Err(failure) if failure.has_code(Code::PolicyNotReady) && !progress.is_complete() => {
+    /// Schedules staged policies for one round, all or none, once enough nodes have compiled each.
+    pub async fn schedule_when_ready(
+        &self,
+        api: &ApiClient,
+        policies: &[(Slot, &str)],
+        staging_time: Duration,
+    ) -> Result<Scheduled, Failure> {
+        let mut all: Vec<Progress<'_>> =
+            policies.iter().map(|(slot, digest)| Progress::new(api, *slot, digest)).collect();
+        // The others compile about as long as the first super did. A leader that is not ready in time must step down.
+        let patience = if self.emergency { Duration::ZERO } else { PATIENCE.max(2 * staging_time) };
+        for progress in &mut all {
+            progress.wait_at_most(patience).await?;
+        }
+
+        let scheduled = loop {
+            match self.schedule(api, policies).await {
+                Err(failure) if failure.has_code(Code::PolicyNotReady) && !all.iter().all(Progress::is_complete) => {
                     note(&format!("waiting: {}", failure.message));
-                    progress.wait_for_next().await?;
+                    let incomplete = all.iter_mut().filter(|progress| !progress.is_complete());
+                    select_all(incomplete.map(|progress| Box::pin(progress.wait_for_next()))).await.0?;
                 }
                 result => break result?,
             }
         };
 
-        let unready = progress.unready().join("; ");
-        if !unready.is_empty() {
-            note(&format!("warning: the policy is not ready on {unready}; see `pingward policy status`"));
+        for ((slot, _), progress) in policies.iter().zip(&all) {
+            let unready = progress.unready().join("; ");
+            if !unready.is_empty() {
+                note(&format!("warning: the {slot} policy is not ready on {unready}; see `pingward policy status`"));
+            }
         }
-        Ok(activation)
+        Ok(scheduled)
     }
 
-    async fn activate(&self, api: &ApiClient, slot: Slot, digest: &str) -> Result<Activation, Failure> {
-        let policies = api.read("/v1/policies").await?;
-        let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
-        let details = policy.map(|policy| diff_lines(&policy.diff) + &signers_line(policy.approvals.as_ref()));
-
+    async fn schedule(&self, api: &ApiClient, policies: &[(Slot, &str)]) -> Result<Scheduled, Failure> {
         let round = match self.delay {
             // The round after the settled one has begun already.
             Some(ms) => Some(settled_round(api).await? + 2 + rounds_for(api, ms).await?),
             None => self.round,
         };
-        let body =
-            ActivateBody { digest: digest.into(), round, emergency: self.emergency, reason: self.reason.clone() };
+        let emergency = self.emergency;
+        let reason = self.reason.clone();
 
-        let mode = if slot == Slot::Check { mode_text(api).await } else { None };
-        let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
-        let answer = sent.map_err(|failure| with_approve_hint(failure, slot, digest))?;
-        let from: EffectiveFrom = decode(&answer)?;
+        // The route of a single slot also works during an upgrade from release 0.15.0.
+        if let &[(slot, digest)] = policies {
+            let body = ActivateBody { digest: digest.into(), round, emergency, reason };
+            let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
+            let answer = sent.map_err(|failure| with_approve_hint(failure, slot, digest))?;
+            return Ok(Scheduled { round: decode::<EffectiveFrom>(&answer)?.round, answer });
+        }
 
-        let effect = match mode {
-            Some(mode) => format!("; {mode}"),
-            None => handover_text(policy.and_then(|policy| policy.handover.as_ref())),
-        };
-        let summary = format!("{digest} decides the {slot} slot from round {} on{effect}", from.round);
-        Ok(Activation { answer, summary, details: details.unwrap_or_default() })
+        let digests = policies.iter().map(|(_, digest)| (*digest).to_owned()).collect();
+        let body = ActivateAllBody { digests, round, emergency, reason, dry_run: false };
+        let answer = api.send(Method::POST, "/v1/policies/activate", &body).await?;
+        Ok(Scheduled { round: decode::<ActivatedPolicies>(&answer)?.round, answer })
     }
 }
 
@@ -174,15 +235,19 @@ async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
 /// Lets the super try a stored policy, and asks if it warns.
 pub async fn confirm_swap(api: &ApiClient, slot: Slot, digest: &str, confirm: ConfirmOptions) -> Result<(), Failure> {
     let tried = api.read::<PolicyWarnings>(&format!("/v1/policies/{slot}/warnings?digest={digest}")).await;
-    let warnings = confirm.accept_preview(tried)?.warnings;
-    if !warnings.is_empty() {
-        note(warnings_text(&warnings).trim_end());
-    }
-    ask_after(&warnings, confirm)
+    confirm_verdict(&confirm.accept_preview(tried)?.verdict(), confirm)
 }
 
-fn ask_after(warnings: &[String], confirm: ConfirmOptions) -> Result<(), Failure> {
-    if warnings.is_empty() { Ok(()) } else { confirm.ask("Activate the policy despite the warning?") }
+/// Shows the concerns of a verdict, and asks if it has any.
+pub fn confirm_verdict(verdict: &PolicyVerdict, confirm: ConfirmOptions) -> Result<(), Failure> {
+    if verdict.needs_confirmation() {
+        note(warnings_text(&verdict.warnings()).trim_end());
+    }
+    ask_after(verdict, confirm)
+}
+
+fn ask_after(verdict: &PolicyVerdict, confirm: ConfirmOptions) -> Result<(), Failure> {
+    if verdict.needs_confirmation() { confirm.ask("Activate the policy despite the warning?") } else { Ok(()) }
 }
 
 /// The memory and strikes with which a policy begins, after a semicolon; empty if there is nothing to say.

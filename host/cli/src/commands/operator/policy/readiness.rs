@@ -1,10 +1,11 @@
-//! Follows how the supers compile a staged policy. For a signing policy, the validators do so too.
+//! Follows how the supers compile a staged policy, and how it becomes active. For a signing policy, the validators
+//! compile too.
 
 use std::time::{Duration, Instant};
 
 use api::kinds::Readiness;
 use api::problem::Code;
-use api::view::{PolicyView, ReplicaView};
+use api::view::{PoliciesView, PolicyView, ReplicaView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{name_or_key, note, pluralize};
@@ -72,13 +73,10 @@ impl<'a> Progress<'a> {
     }
 
     async fn wait_until(&mut self, is_enough: impl Fn(&Self) -> bool) -> Result<(), Failure> {
-        let mut answered = Instant::now();
         loop {
-            match self.refresh().await {
-                Ok(()) if self.is_complete() || is_enough(self) => return Ok(()),
-                Ok(()) => answered = Instant::now(),
-                Err(failure) if failure.has_code(Code::NoLeader) && answered.elapsed() < ELECTION_PATIENCE => {}
-                Err(failure) => return Err(failure),
+            self.refresh().await?;
+            if self.is_complete() || is_enough(self) {
+                return Ok(());
             }
 
             if self.began.elapsed().as_secs() >= STAGE_S {
@@ -94,7 +92,7 @@ impl<'a> Progress<'a> {
     }
 
     async fn refresh(&mut self) -> Result<(), Failure> {
-        let answer = self.api.read("/v1/policies").await?;
+        let answer = read_despite_election(self.api).await?;
         let policy = policies_of_slot(&answer, self.slot).into_iter().find(|policy| policy.digest == self.digest);
         let policy = policy.ok_or_else(|| {
             Failure::new("the policy is no longer staged", "newer policies replaced it; stage it again")
@@ -120,6 +118,37 @@ impl<'a> Progress<'a> {
             None => node_name(node),
         };
         self.nodes.iter().filter(|node| node.state == state.name()).map(text).collect()
+    }
+}
+
+/// Waits until scheduled policies are active. Fails if one of them is cancelled or replaced meanwhile.
+pub async fn wait_until_active(api: &ApiClient, policies: &[(Slot, &str)]) -> Result<(), Failure> {
+    for &(slot, digest) in policies {
+        loop {
+            let answer = read_despite_election(api).await?;
+            let row = answer.slots.get(slot);
+            let is_scheduled = row.scheduled.as_ref().is_some_and(|next| next.digest.as_deref() == Some(digest));
+            if is_scheduled {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            } else if row.active.as_ref().is_some_and(|active| active.digest == digest) {
+                break;
+            } else {
+                let message = format!("the {slot} policy {digest} was cancelled or replaced");
+                return Err(Failure::new(message, "`pingward changes` says why"));
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn read_despite_election(api: &ApiClient) -> Result<PoliciesView, Failure> {
+    let began = Instant::now();
+    loop {
+        match api.read("/v1/policies").await {
+            Err(failure) if failure.has_code(Code::NoLeader) && began.elapsed() < ELECTION_PATIENCE => {}
+            result => return result,
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 

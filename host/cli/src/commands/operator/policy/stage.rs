@@ -1,7 +1,6 @@
 //! `policy stage`: stages a policy on a live network.
 
 mod kept_config;
-mod upload;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -29,7 +28,8 @@ use super::activate::ActivationOptions;
 use super::approve::{approve_command, current_approvals, signers_line, signers_text};
 use super::readiness::Progress;
 use super::shadow::shadow_text;
-use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run, fetch};
+use super::upload::{self, download_component};
+use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
 use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{
     canonical_config, patched_config, read_component, read_policy_config, whole_config,
@@ -137,17 +137,13 @@ impl Stage {
                 {
                     return Box::pin(self.finish(&api, answer, began.elapsed())).await;
                 }
+                // With the component, a dry run can cover the whole history on this machine.
                 (download_component(&api, &active.component).await?, config)
             }
         };
 
         if self.dry_run {
-            let client = api.clone();
-            let component = component.clone();
-            let config = config.clone();
-            let run =
-                tokio::task::spawn_blocking(move || dry_run(&client, self.slot, (&component, &config), self.period));
-            match run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?? {
+            match dry_run_here(&api, self.slot, (&component, &config), self.period).await? {
                 DryRun::Rounds(mut answer) => {
                     answer.approvals = current_approvals(&api, self.slot, &answer.digest).await?;
                     return self.connection.output.print(&to_json(&answer), |_| self.dry_run_text(&answer));
@@ -176,9 +172,10 @@ impl Stage {
         format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
     }
 
-    /// A patch builds on the active config, so it lacks the keys of a change that is only scheduled.
+    /// A patch builds on the active config, so it lacks the keys of a change that is only scheduled. The verdict
+    /// says so, but a super of release 0.15.0 sends none.
     async fn confirm_cancellation(&self, api: &ApiClient, staged: &StagedView) -> Result<(), Failure> {
-        if self.file.is_some() {
+        if self.file.is_some() || staged.verdict.is_some() {
             return Ok(());
         }
 
@@ -257,12 +254,18 @@ async fn active_policy(api: &ApiClient, slot: Slot) -> Result<PolicyView, Failur
     })
 }
 
-/// With the component, a dry run can cover the whole history on this machine.
-async fn download_component(api: &ApiClient, digest: &str) -> Result<Vec<u8>, Failure> {
+/// Tries a policy on the super's history, on this machine.
+pub async fn dry_run_here(
+    api: &ApiClient,
+    slot: Slot,
+    (component, config): (&[u8], &str),
+    period: PeriodOptions,
+) -> Result<DryRun, Failure> {
     let api = api.clone();
-    let route = format!("/v1/history/components/{digest}");
-    let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
-    download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
+    let component = component.to_vec();
+    let config = config.to_owned();
+    let run = tokio::task::spawn_blocking(move || dry_run(&api, slot, (&component, &config), period));
+    run.await.map_err(|error| Failure::plain(format!("the dry run failed: {error}")))?
 }
 
 fn staged_text(answer: &StagedView) -> String {
@@ -297,15 +300,18 @@ fn activated_text(answer: &StagedView) -> String {
 }
 
 fn remarks_text(answer: &StagedView) -> String {
-    let removed = answer.removed.as_ref().map(|removed| {
-        format!(
-            "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
-            field(&removed.name),
-            field(&removed.digest)
-        )
-    });
     let notes = answer.notes.iter().chain(answer.handover.iter().flat_map(|handover| &handover.notes));
-    notes_text(notes) + &warnings_text(&answer.warnings) + &removed.unwrap_or_default()
+    notes_text(notes) + &warnings_text(&answer.warnings) + &removed_text(answer)
+}
+
+/// The line about the candidate that the staging has removed; empty if it has removed none.
+pub fn removed_text(answer: &StagedView) -> String {
+    let Some(removed) = &answer.removed else { return String::new() };
+    format!(
+        "removed: {} ({}), the oldest candidate; a slot has at most {CANDIDATES}\n",
+        field(&removed.name),
+        field(&removed.digest)
+    )
 }
 
 fn notes_text<'a>(notes: impl IntoIterator<Item = &'a String>) -> String {

@@ -1,4 +1,4 @@
-//! Sends a policy to a super, and shows the progress until the super answers.
+//! Sends a policy to a super, and shows the progress until the super answers. Also downloads a component.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -12,6 +12,8 @@ use commands::text::note;
 use kernel::Digest;
 use kernel::base::format::format_duration;
 use serde_json::Value;
+
+use crate::commands::author::backtest::fetch;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time without a line.
@@ -60,6 +62,13 @@ pub(super) async fn send(
         answer = api.upload(route, &parts) => answer,
         never = show_progress(api, digest) => match never {},
     }
+}
+
+pub(super) async fn download_component(api: &ApiClient, digest: &str) -> Result<Vec<u8>, Failure> {
+    let api = api.clone();
+    let route = format!("/v1/history/components/{digest}");
+    let download = tokio::task::spawn_blocking(move || fetch(&api, &route));
+    download.await.map_err(|error| Failure::plain(format!("the download failed: {error}")))?
 }
 
 fn form<'a>(component: Part<'a>, config: &'a str, publicity: PublicityOptions) -> Vec<Part<'a>> {

@@ -1,0 +1,169 @@
+//! Compares the policies of a file with those of the cluster.
+//!
+//! Equal digests are not enough for a second run to change nothing. Each release has its own build of a built-in
+//! policy, and each build in JavaScript or Python gives another component. So these compare by a label.
+
+use std::cmp::Reverse;
+use std::path::Path;
+
+use api::view::{FailureView, PoliciesView, PolicyView};
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::text::field;
+use config::{Component, PolicySource};
+use kernel::Digest;
+use kernel::policies::interface::Slot;
+
+use super::preview::Preview;
+use crate::commands::author::component::read_component;
+use crate::commands::operator::policy::status::policies_of_slot;
+use crate::commands::operator::policy::upload::download_component;
+
+/// A section of the file, with the bytes of its component.
+pub struct FilePolicy {
+    pub slot: Slot,
+    pub source: PolicySource,
+    pub component: Vec<u8>,
+}
+
+impl FilePolicy {
+    /// Reads the component, or builds it if it is a project.
+    pub fn build(slot: Slot, source: PolicySource) -> Result<Self, Failure> {
+        let component = match &source.component {
+            Component::File(path) => read_component(path)?,
+            builtin @ Component::Builtin(_) => read_component(Path::new(&builtin.to_string()))?,
+        };
+        Ok(Self { slot, source, component })
+    }
+
+    pub fn project(&self) -> Option<&Path> {
+        match &self.source.component {
+            Component::File(path) if path.is_dir() => Some(path),
+            Component::File(_) | Component::Builtin(_) => None,
+        }
+    }
+}
+
+/// How a slot of the cluster relates to its section in the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlotState {
+    /// The file's policy is active, and no other one is scheduled.
+    Unchanged,
+    /// The file's policy is scheduled for this round.
+    Scheduled(u64),
+    Differs,
+}
+
+/// What makes a stored component with other bytes count as that of the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Label {
+    /// The name of a built-in policy.
+    Name,
+    /// The digest of the sources, which a build writes into the component.
+    Revision,
+}
+
+/// What the command knows about a slot that the file names.
+pub struct SlotPlan {
+    /// If the slot is to change, its component is the one to activate, which may be an earlier build.
+    pub policy: FilePolicy,
+    pub state: SlotState,
+    /// The digest of the policy that is active or scheduled, or that is to be activated.
+    pub digest: String,
+    /// `None` if the digest is that of the file's own component.
+    pub label: Option<Label>,
+    /// The fault for which the cluster has replaced this policy.
+    replaced_after: Option<FailureView>,
+    /// `None` until the cases have run, and for a policy without cases.
+    pub passed_cases: Option<usize>,
+    /// `None` until the super has tried the policy, and unless the slot differs.
+    pub preview: Option<Preview>,
+}
+
+impl SlotPlan {
+    /// Without this refusal, every run in CI would bring the failing policy back. `options` are those of the connection.
+    pub fn refuse_if_replaced(&self, options: &str) -> Result<(), Failure> {
+        let Some(failure) = &self.replaced_after else { return Ok(()) };
+        let digest = field(&failure.digest);
+        Err(Failure::new(
+            format!("nothing was changed, because {}", field(&failure.summary(self.policy.slot))),
+            format!("correct the policy; to try it again as it is, run `pingward policy activate {digest}{options}`"),
+        ))
+    }
+}
+
+/// A policy of the cluster that counts as the file's.
+struct Match<'a> {
+    stored: &'a PolicyView,
+    label: Option<Label>,
+}
+
+pub async fn compare(api: &ApiClient, policies: Vec<FilePolicy>) -> Result<Vec<SlotPlan>, Failure> {
+    let cluster: PoliciesView = api.read("/v1/policies").await?;
+    let mut plans = Vec::new();
+    for policy in policies {
+        plans.push(compare_slot(api, &cluster, policy).await?);
+    }
+    Ok(plans)
+}
+
+async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FilePolicy) -> Result<SlotPlan, Failure> {
+    let config_digest = Digest::of(policy.source.config.as_bytes());
+    let own_digest = Digest::of_policy(Digest::of(&policy.component), config_digest).to_string();
+    let mut matches = Vec::new();
+    for stored in policies_of_slot(cluster, policy.slot) {
+        if stored.digest == own_digest {
+            matches.push(Match { stored, label: None });
+        } else if stored.config_digest == config_digest.to_string()
+            && let Some(label) = shared_label(api, &policy, stored).await?
+        {
+            matches.push(Match { stored, label: Some(label) });
+        }
+    }
+
+    let row = cluster.slots.get(policy.slot);
+    let find = |stored: Option<&PolicyView>| {
+        let stored = stored?;
+        matches.iter().find(|found| found.stored.digest == stored.digest)
+    };
+    let active = find(row.active.as_ref());
+    let scheduled = find(row.scheduled.as_ref().and_then(|next| next.policy.as_ref()));
+    let (state, chosen) = match &row.scheduled {
+        None if active.is_some() => (SlotState::Unchanged, active),
+        Some(_) if active.is_some() && scheduled.is_some() => (SlotState::Unchanged, active),
+        Some(next) if scheduled.is_some() => (SlotState::Scheduled(next.round), scheduled),
+        // Activating the active policy again cancels a scheduled change.
+        None | Some(_) => (SlotState::Differs, active.or_else(|| most_approved(&matches))),
+    };
+
+    let is_match = |digest: &String| *digest == own_digest || matches.iter().any(|it| it.stored.digest == *digest);
+    let mut replaced = row.failures.iter().filter(|failure| failure.replaced && is_match(&failure.digest));
+    let replaced_after = if state == SlotState::Differs { replaced.next_back().cloned() } else { None };
+
+    let label = chosen.and_then(|found| found.label);
+    if let Some(found) = chosen
+        && label.is_some()
+        && state != SlotState::Unchanged
+    {
+        policy.component = download_component(api, &found.stored.component).await?;
+    }
+    let digest = chosen.map_or(own_digest, |found| found.stored.digest.clone());
+    Ok(SlotPlan { policy, state, digest, label, replaced_after, passed_cases: None, preview: None })
+}
+
+async fn shared_label(api: &ApiClient, policy: &FilePolicy, stored: &PolicyView) -> Result<Option<Label>, Failure> {
+    if let Component::Builtin(name) = &policy.source.component {
+        return Ok((stored.name.as_ref() == Some(name)).then_some(Label::Name));
+    }
+
+    let Some(revision) = authoring::revision_of(&policy.component) else { return Ok(None) };
+    let component = download_component(api, &stored.component).await?;
+    Ok((authoring::revision_of(&component) == Some(revision)).then_some(Label::Revision))
+}
+
+/// Approvers sign one build, so a new one would never have their signatures. A build without any is kept too, because
+/// an earlier run has asked them to sign it. `None` if the cluster has no approvers.
+fn most_approved<'a, 'b>(matches: &'a [Match<'b>]) -> Option<&'a Match<'b>> {
+    let signed = matches.iter().filter_map(|found| Some((found.stored.approvals.as_ref()?.signed.len(), found)));
+    signed.min_by_key(|(count, found)| (Reverse(*count), found.label.is_some())).map(|(_, found)| found)
+}

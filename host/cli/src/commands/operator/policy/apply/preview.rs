@@ -1,0 +1,179 @@
+//! Tries a changed policy without staging it, and describes each slot in a line.
+
+use api::view::{DryRunView, ShadowView, to_json};
+use commands::client::{ApiClient, decode};
+use commands::failure::Failure;
+use commands::options::publicity::PublicityOptions;
+use commands::text::{field, pluralize, sentences, short};
+use kernel::policies::interface::Slot;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::compare::{FilePolicy, Label, SlotPlan, SlotState};
+use crate::commands::author::backtest::{DryRun, PeriodOptions, no_rounds};
+use crate::commands::operator::change::diff_texts;
+use crate::commands::operator::policy::approve::signers_text;
+use crate::commands::operator::policy::stage::dry_run_here;
+use crate::commands::operator::policy::upload;
+
+/// What a policy would do.
+pub struct Preview {
+    /// The super's answer. For a reward or ban policy, it has the differences in past rounds.
+    pub view: DryRunView,
+    /// Only for a signing policy, and only if the super has a history.
+    records: Option<RecordCounts>,
+}
+
+/// The verdicts of a signing policy on the stored records, compared with those of the active one.
+#[derive(Debug, Serialize, Deserialize)]
+struct RecordCounts {
+    signed: u64,
+    refused: u64,
+    newly_signed: u64,
+    newly_refused: u64,
+}
+
+pub async fn preview(api: &ApiClient, policy: &FilePolicy, publicity: PublicityOptions) -> Result<Preview, Failure> {
+    let FilePolicy { slot, source, component } = policy;
+    let query = if Slot::OF_ROUNDS.contains(slot) { "dry_run" } else { "preview" };
+    let route = format!("/v1/policies/{slot}?{query}=true");
+    let sent = Box::pin(upload::send(api, &route, component, &source.config, publicity)).await;
+    let answer =
+        sent.map_err(|failure| Failure { message: format!("[policy.{slot}]: {}", failure.message), ..failure })?;
+
+    let records = if *slot == Slot::Signing { try_on_records(api, policy).await? } else { None };
+    Ok(Preview { view: decode(&answer)?, records })
+}
+
+async fn try_on_records(api: &ApiClient, policy: &FilePolicy) -> Result<Option<RecordCounts>, Failure> {
+    let parts = (policy.component.as_slice(), policy.source.config.as_str());
+    match dry_run_here(api, policy.slot, parts, PeriodOptions::default()).await {
+        Ok(DryRun::Records(answer, _)) => {
+            decode(answer.pointer("/candidates/0/verdicts").unwrap_or(&Value::Null)).map(Some)
+        }
+        Ok(DryRun::Rounds(_) | DryRun::AskSuper) => Ok(None),
+        Err(failure) if failure == no_rounds() => Ok(None),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// The line of a slot that the file names.
+pub fn plan_text(plan: &SlotPlan) -> String {
+    let mut parts = Vec::new();
+    if plan.policy.project().is_some() {
+        let cases = plan.passed_cases.map(|count| format!(", {}", pluralize(&count, "case passes", "cases pass")));
+        parts.push(format!("built{}", cases.unwrap_or_default()));
+    }
+
+    match (plan.state, &plan.preview) {
+        (SlotState::Unchanged, _) => parts.push("unchanged".into()),
+        (SlotState::Scheduled(round), _) => parts.push(format!("already scheduled for round {round}")),
+        (SlotState::Differs, None) => parts.push("differs".into()),
+        (SlotState::Differs, Some(preview)) => parts.extend(preview_parts(plan.policy.slot, preview)),
+    }
+
+    let stored = short(&plan.digest);
+    parts.extend(plan.label.map(|label| match label {
+        Label::Name => format!("the cluster's build {stored} counts as this built-in policy, by its name"),
+        Label::Revision => format!("the cluster's build {stored} counts as this one, by its label `revision`"),
+    }));
+    parts.join("; ")
+}
+
+fn preview_parts(slot: Slot, Preview { view, records }: &Preview) -> Vec<String> {
+    let mut parts = diff_texts(&view.diff);
+    if parts.is_empty() {
+        parts.push("no value differs from the active policy".into());
+    }
+
+    parts.push(match slot {
+        Slot::Reward | Slot::Ban => {
+            view.differences.as_ref().map_or_else(|| "no past rounds to try".into(), rounds_text)
+        }
+        Slot::Signing => records_text(records.as_ref()),
+        Slot::Check => "a check cannot be tried on the past".into(),
+    });
+    parts.extend(view.approvals.as_ref().map(signers_text));
+    parts
+}
+
+fn rounds_text(run: &ShadowView) -> String {
+    let mut effects = Vec::new();
+    for (name, active, new) in [
+        ("warnings", run.active.warned, run.shadow.warned),
+        ("suspensions", run.active.suspended, run.shadow.suspended),
+        ("bans", run.active.banned, run.shadow.banned),
+        ("faults", run.active.faults, run.shadow.faults),
+    ] {
+        if active != new {
+            effects.push(format!("{name} {active} → {new}"));
+        }
+    }
+    if run.active.points != run.shadow.points {
+        effects.push(format!("points {} → {}", run.active.points, run.shadow.points));
+    }
+
+    if run.members_otherwise > 0 {
+        effects.push(pluralize(&run.members_otherwise, "node differs", "nodes differ"));
+    }
+    if run.members.iter().any(|member| member.unseen_rounds > 0) {
+        effects.push("some points are unknown, because banned nodes were not pinged".into());
+    }
+    if effects.is_empty() {
+        effects.push("no decision differs".into());
+    }
+    effects.extend(run.returned.map(|round| format!("it failed too often, so the trial ends with round {round}")));
+    format!("in {}: {}", pluralize(&run.rounds, "past round", "past rounds"), effects.join(", "))
+}
+
+fn records_text(counts: Option<&RecordCounts>) -> String {
+    let Some(counts) = counts.filter(|counts| counts.signed + counts.refused > 0) else {
+        return "no past records to try".into();
+    };
+    let records = pluralize(&(counts.signed + counts.refused), "past record", "past records");
+    format!("of {records}: {} newly refused, {} newly signed", counts.newly_refused, counts.newly_signed)
+}
+
+/// The notes and warnings about a slot, which follow the lines of all slots.
+pub fn remarks_text(plan: &SlotPlan) -> String {
+    let Some(Preview { view, .. }) = &plan.preview else { return String::new() };
+    let slot = plan.policy.slot;
+
+    let handover = view.handover.iter().flat_map(|handover| handover.summary.iter().chain(&handover.notes));
+    let notes = view.notes.iter().chain(handover).map(|note| format!("note: {slot}: {}", field(note)));
+    let concerns = view.verdict.iter().flat_map(|verdict| &verdict.concerns);
+    let warnings = concerns.map(|concern| format!("warning: {slot}: {}", field(&concern.text)));
+    notes.chain(warnings).map(|line| sentences(&line)).collect()
+}
+
+pub fn plan_json(plan: &SlotPlan) -> Value {
+    let (state, round) = match plan.state {
+        SlotState::Unchanged => ("unchanged", None),
+        SlotState::Scheduled(round) => ("scheduled", Some(round)),
+        SlotState::Differs => ("differs", None),
+    };
+    let compared_by = match plan.label {
+        None => "digest",
+        Some(Label::Name) => "name",
+        Some(Label::Revision) => "revision",
+    };
+
+    json!({
+        "slot": plan.policy.slot.name(), "state": state, "round": round, "digest": plan.digest,
+        "compared_by": compared_by, "passed_cases": plan.passed_cases,
+        "preview": plan.preview.as_ref().map(|preview| to_json(&preview.view)),
+        "records": plan.preview.as_ref().and_then(|preview| preview.records.as_ref()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_line_of_a_signing_policy_counts_the_verdicts_that_change() {
+        let counts = RecordCounts { signed: 2, refused: 3, newly_signed: 0, newly_refused: 1 };
+        assert_eq!(records_text(Some(&counts)), "of 5 past records: 1 newly refused, 0 newly signed");
+        assert_eq!(records_text(None), "no past records to try");
+    }
+}
