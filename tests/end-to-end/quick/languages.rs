@@ -1,4 +1,5 @@
-//! Checks `policy new` and `policy build` without real compilers: errors for missing tools and invalid projects.
+//! Checks `policy new` and `policy build` without real compilers: errors for missing tools and invalid projects, and
+//! which commands write a project's component.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -80,6 +81,49 @@ fn a_folder_is_built_before_its_test_and_an_old_component_gets_a_note() {
         let (_, stderr) = run_err(here, command);
         assert!(stderr.starts_with("building rule\n") && stderr.contains("pingward.toml"), "{stderr}");
     }
+}
+
+#[test]
+fn only_policy_build_writes_the_component_of_a_project() {
+    let folder = tempfile::tempdir().unwrap();
+    let here = folder.path();
+    run_ok(here, &["policy", "new", "rule", "--slot", "ban", "--lang", "python"]);
+    fs::write(here.join("uptime.csv"), "node,time,status\na,1767225600,up\na,1767225660,up\na,1767225720,down\n")
+        .unwrap();
+    let component = here.join("rule/rule.wasm");
+    fs::write(&component, "live").unwrap();
+
+    let requirements = fs::read_to_string(here.join("rule/requirements.txt")).unwrap();
+    let version = requirements.lines().find_map(|line| line.strip_prefix("componentize-py==")).unwrap();
+    let tool = format!(
+        "[ \"$1\" = --version ] && echo {version} && exit\nwhile [ \"$1\" != --output ]; do shift; done\n/bin/cp '{}' \"$2\"",
+        repository_file("plugins/prebuilt/ban-strikes.wasm")
+    );
+    let path = create_path(here, &[("componentize-py", tool.as_str())]);
+    let run_with_tool = |line: &str| {
+        Command::new(program()).args(line.split(' ')).current_dir(here).env("PATH", &path).output().unwrap()
+    };
+
+    // Some commands fail after the build, because they lack a cluster or a key.
+    for line in [
+        "policy test rule",
+        "policy check rule",
+        "policy inspect rule",
+        "policy bench rule --members 1",
+        "policy backtest rule --trace uptime.csv",
+        "policy stage ban rule --dry-run",
+        "policy approve ban rule --key missing.key",
+    ] {
+        let done = run_with_tool(line);
+        assert!(here.join("rule/target/policies/python/component.wasm").exists(), "{line}: {done:?}");
+        assert_eq!(fs::read(&component).unwrap(), b"live", "{line}");
+        fs::remove_dir_all(here.join("rule/target")).unwrap();
+    }
+
+    let done = run_with_tool("policy build rule");
+    assert!(done.status.success(), "{done:?}");
+    let inspected = run_ok(here, &["policy", "inspect", "rule/rule.wasm"]);
+    assert!(inspected.lines().any(|line| line.starts_with("revision") && line.contains("sha256:")), "{inspected}");
 }
 
 #[test]

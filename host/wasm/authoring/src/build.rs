@@ -5,6 +5,8 @@
 //! folder's path. The snapshot of an interpreter contains random seeds. Nothing is installed automatically: the error
 //! for a missing tool contains the command that installs it.
 //!
+//! Projects share code and an SDK through symbolic links. Every tool then sees the same relative paths in each clone.
+//!
 //! Tools run inside the project's folder, because rustup and other version managers choose a version by the folder.
 
 use std::path::{Path, PathBuf};
@@ -20,6 +22,7 @@ use serde::de::DeserializeOwned;
 use crate::pack::{Label, PackError};
 
 mod c;
+mod inputs;
 mod javascript;
 mod python;
 mod rust;
@@ -97,6 +100,9 @@ pub struct BuiltComponent {
     /// Whether the same sources and tools always give these bytes. Otherwise only the
     /// [revision](crate::revision_of) tells whether two builds have the same sources.
     pub is_reproducible: bool,
+    /// The packages in Rust that lie outside the project's workspace. Cargo hashes their absolute paths, so a clone in
+    /// another folder builds another digest.
+    pub outside_packages: Vec<String>,
     /// Its metadata.
     pub label: Label,
     /// Name and version of the compiler; `None` if the compiler did not record them.
@@ -117,6 +123,7 @@ struct CompilerOutput {
     label: Label,
     component: Vec<u8>,
     compiler: Option<String>,
+    outside_packages: Vec<String>,
 }
 
 /// Why a build failed.
@@ -242,7 +249,7 @@ pub enum BuildError {
 /// would activate a draft that is written there.
 pub fn build(dir: &Path, options: &BuildOptions) -> Result<BuiltComponent, BuildError> {
     let language = Language::of(dir)?;
-    let CompilerOutput { label, component, compiler } = match language {
+    let CompilerOutput { label, component, compiler, outside_packages } = match language {
         Language::Rust => rust::build(dir, options)?,
         Language::C => c::build(dir, options)?,
         Language::JavaScript => javascript::build(dir, options)?,
@@ -253,7 +260,14 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<BuiltComponent, Build
     }
 
     let is_reproducible = matches!(language, Language::Rust | Language::C);
-    Ok(BuiltComponent { digest: Digest::of(&component), bytes: component, is_reproducible, label, compiler })
+    Ok(BuiltComponent {
+        digest: Digest::of(&component),
+        bytes: component,
+        is_reproducible,
+        outside_packages,
+        label,
+        compiler,
+    })
 }
 
 /// Creates an empty folder for intermediate files and returns its absolute path.

@@ -4,7 +4,11 @@
 //! The project contains the SDK and the contract in its folder `pingward`, so the policy is built against the release
 //! that created it. To update, replace that folder with the one from a newer release. A project in Python has no SDK,
 //! and has the contract in its folder `wit`.
+//!
+//! If a folder `pingward-sdk` lies beside the project, `pingward` or `wit` is a link to the one copy there. A link keeps
+//! the SDK inside the project's workspace; cargo would hash the absolute path of a package outside it.
 
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -19,6 +23,8 @@ mod lock;
 const WORKSPACE: &str = include_str!("../embedded/workspace.toml");
 /// Path of the SDK, in this repository and in a project.
 const SDK: &str = "plugins/sdk";
+/// The folder in which sibling projects share one SDK for each language.
+const SHARED_SDKS: &str = "pingward-sdk";
 
 macro_rules! files {
     ($($path:literal),* $(,)?) => { [$(($path, include_str!(concat!("../embedded/", $path)))),*] };
@@ -200,8 +206,44 @@ pub fn project(dir: &Path, name: &str, slot: Slot, language: Language) -> Result
     };
     files.push(("cases.toml".into(), cases.replace(template_name, name)));
 
-    write(dir, &files).inspect_err(|_| {
-        // The folder did not exist before, so an incomplete project can be removed.
+    if dir.with_file_name(SHARED_SDKS).is_dir() {
+        create_with_shared_sdk(dir, files, language)
+    } else {
+        create_folder(dir, &files)
+    }
+}
+
+/// Creates a project that links to the shared SDK of its language, and that SDK if it is missing.
+fn create_with_shared_sdk(dir: &Path, files: Files, language: Language) -> Result<(), ProjectError> {
+    let (link_name, sdk_name) = match language {
+        Language::Rust => ("pingward", "rust"),
+        Language::C => ("pingward", "c"),
+        Language::JavaScript => ("pingward", "js"),
+        Language::Python => ("wit", "python"),
+    };
+
+    let (mut sdk_files, mut own_files) = (Files::new(), Files::new());
+    for (path, text) in files {
+        match path.strip_prefix(link_name) {
+            Ok(in_sdk) => sdk_files.push((in_sdk.to_owned(), text)),
+            Err(_) => own_files.push((path, text)),
+        }
+    }
+
+    // Another SDK would change the components of the siblings.
+    let sdk = dir.with_file_name(SHARED_SDKS).join(sdk_name);
+    if !sdk.exists() {
+        create_folder(&sdk, &sdk_files)?;
+    }
+    create_folder(dir, &own_files)?;
+
+    let link = dir.join(link_name);
+    symlink(format!("../{SHARED_SDKS}/{sdk_name}"), &link).map_err(|source| ProjectError::File { path: link, source })
+}
+
+fn create_folder(dir: &Path, files: &[(PathBuf, String)]) -> Result<(), ProjectError> {
+    write(dir, files).inspect_err(|_| {
+        // The folder did not exist before, so an incomplete one can be removed.
         let _ = fs::remove_dir_all(dir);
     })
 }
@@ -405,6 +447,28 @@ mod tests {
             assert!(matches!(error, ProjectError::Name { .. }), "{name}");
         }
         assert!(!folder.path().join("x").exists());
+    }
+
+    #[test]
+    fn siblings_share_one_sdk_which_no_new_project_replaces() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join(SHARED_SDKS)).unwrap();
+        for (language, link, file) in [
+            (Language::Rust, "pingward", "plugins/sdk/wit/policy.wit"),
+            (Language::C, "pingward", "policy.wit"),
+            (Language::JavaScript, "pingward", "policy.wit"),
+            (Language::Python, "wit", "policy.wit"),
+        ] {
+            let [pay, ban] = ["pay", "ban"].map(|name| folder.path().join(format!("{name}-{language:?}")));
+            project(&pay, "pay", Slot::Reward, language).unwrap();
+            assert!(pay.join(link).read_link().unwrap().starts_with("../pingward-sdk"));
+            assert_eq!(fs::read_to_string(pay.join(link).join(file)).unwrap(), POLICY_WIT);
+
+            fs::write(pay.join(link).join(file), "of an older release").unwrap();
+            project(&ban, "ban", Slot::Ban, language).unwrap();
+            assert_eq!(fs::read_to_string(ban.join(link).join(file)).unwrap(), "of an older release");
+            assert_eq!(Language::of(&ban).unwrap(), language);
+        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::build::{Language, read};
+use crate::build::{BuildError, Language, read};
 
 /// Most files and folders that are examined. A component may lie in any large folder that has a manifest.
 const MAX_ENTRIES: usize = 10_000;
@@ -13,11 +13,13 @@ const IGNORED_FOLDERS: [&str; 5] = ["target", "tests", "node_modules", "venv", "
 /// A source file of the project in `folder` that is newer than `component`. In Rust, that can be a file that the source
 /// includes, such as a schema.
 ///
-/// `None` if there is none, or if the folder is no project. The result is only advice, so unreadable files are skipped.
+/// `None` if there is none, or if the folder is no project. The result is only advice, so it is also `None` if
+/// the folder cannot be read.
 pub fn newer_source(folder: &Path, component: &Path) -> Option<PathBuf> {
     let built = component.metadata().ok().filter(|metadata| metadata.is_file())?.modified().ok()?;
     let language = Language::of(folder).ok()?;
-    let (sources, others): (Vec<_>, Vec<_>) = files(folder).into_iter().partition(|path| is_source(language, path));
+    let (sources, others): (Vec<_>, Vec<_>) =
+        files(folder).ok()?.into_iter().partition(|path| is_source(language, path));
 
     let mut candidates = sources.clone();
     if language == Language::Rust {
@@ -36,29 +38,43 @@ fn included_names(source: &Path) -> Vec<String> {
     calls.filter_map(|call| call.split('"').nth(1)?.rsplit('/').next()).map(String::from).collect()
 }
 
-/// The files of a project, without tests, tools and generated files.
-pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
+/// The files of a project and of the folders that it links to, without tests, tools and generated files.
+pub(crate) fn files(project: &Path) -> Result<Vec<PathBuf>, BuildError> {
     let mut files = Vec::new();
-    let mut folders = vec![folder.to_owned()];
-    let mut remaining = MAX_ENTRIES;
+    let mut folders = vec![project.to_owned()];
+    let mut entry_count = 0;
     while let Some(folder) = folders.pop() {
-        for entry in folder.read_dir().into_iter().flatten().flatten().take(remaining) {
-            remaining -= 1;
-            let name = entry.file_name();
-            let name = name.to_string_lossy();
-            if IGNORED_FOLDERS.contains(&&*name) || IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        let folder_error = |source| BuildError::File { path: folder.clone(), source };
+        for entry in folder.read_dir().map_err(folder_error)? {
+            entry_count += 1;
+            if entry_count > MAX_ENTRIES {
+                let reason = format!("the folder contains more than {MAX_ENTRIES} files and folders");
+                return Err(BuildError::Manifest { dir: project.to_owned(), reason });
+            }
+
+            let path = entry.map_err(folder_error)?.path();
+            if is_ignored(&path) {
                 continue;
             }
 
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                folders.push(entry.path());
-            } else {
-                files.push(entry.path());
+            let metadata = path.metadata().map_err(|source| BuildError::File { path: path.clone(), source })?;
+            if metadata.is_dir() {
+                folders.push(path);
+            } else if metadata.is_file() {
+                files.push(path);
             }
         }
     }
     files.sort();
-    files
+    Ok(files)
+}
+
+fn is_ignored(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_python_environment = path.join("pyvenv.cfg").exists();
+    IGNORED_FOLDERS.contains(&&*name)
+        || IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+        || is_python_environment
 }
 
 fn is_source(language: Language, path: &Path) -> bool {
@@ -110,5 +126,12 @@ mod tests {
 
         let manifest = write("Cargo.toml", 101);
         assert_eq!(newer(), Some(manifest));
+    }
+
+    #[test]
+    fn a_link_to_nothing_is_an_error() {
+        let folder = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink("missing", folder.path().join("shared")).unwrap();
+        assert!(files(folder.path()).unwrap_err().to_string().contains("shared: "));
     }
 }

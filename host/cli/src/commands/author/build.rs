@@ -69,7 +69,15 @@ impl Build {
 
 fn build(dir: &Path, options: &BuildOptions) -> Result<BuiltComponent, Failure> {
     note(&format!("building {}", dir.display()));
-    authoring::build(dir, options).map_err(|error| Failure::plain(error.to_string()))
+    let built = authoring::build(dir, options).map_err(|error| Failure::plain(error.to_string()))?;
+
+    for package in &built.outside_packages {
+        note(&format!(
+            "warning: the package `{package}` is outside the project, so a clone in another folder builds another \
+             digest; link its folder into the project with `ln -s`, and name the link in Cargo.toml"
+        ));
+    }
+    Ok(built)
 }
 
 /// Builds a project's folder, and leaves its component file as it is.

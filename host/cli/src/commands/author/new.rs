@@ -13,6 +13,8 @@ use kernel::policies::interface::Slot;
 ///
 /// The folder NAME gets the source of a small policy, its cases and the contract. Existing files are never overwritten.
 /// Edit the policy, then run `pingward policy test NAME`, which builds it and runs its cases.
+///
+/// If a folder `pingward-sdk` lies beside NAME, the project links to the SDK there instead of having its own copy.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy new my-ban-rule --slot ban

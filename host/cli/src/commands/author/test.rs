@@ -28,7 +28,7 @@ const CASES_FILE: &str = "cases.toml";
 /// policy, each case is a batch of records, which is reviewed as on a validator. For a check, each case lists
 /// replies of services, and nothing is sent. Cases are TOML: `policy new` writes examples, and `pingward policy capture`
 /// writes a recorded round as a case. If a reward or ban policy fails unexpectedly, the fewest members that cause the
-/// fault are shown, and written as a case beside the component.
+/// fault are shown, and written as a case in the project, or beside the component.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy test my-ban-rule      # build the project, and run its cases

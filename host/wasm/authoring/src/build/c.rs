@@ -102,7 +102,7 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
 
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
     let component = pack(&bytes, &label).map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label, compiler: compiler_of(&component), component })
+    Ok(CompilerOutput { label, compiler: compiler_of(&component), component, outside_packages: Vec::new() })
 }
 
 /// The C files directly in the folder, sorted by name.

@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::{fs, io};
 
-use kernel::Digest;
 use kernel::base::plain;
 use kernel::policies::interface::Slot;
 use policy::contract;
@@ -18,7 +17,8 @@ use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;
 
 use super::{
-    BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, read, read_world_wit, typescript,
+    BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, inputs, parse_slot, read, read_world_wit,
+    typescript,
 };
 use crate::pack::{Label, label_component};
 
@@ -103,17 +103,18 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
 
     let folder = create_build_dir(dir, options, "javascript")?;
     typescript::translate(dir, &folder.join("typescript"), &mut sources)?;
-    for (name, text) in &sources {
-        let path = folder.join("source").join(name);
-        let written = path.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&path, text));
-        written.map_err(|source| BuildError::File { path, source })?;
-    }
+    inputs::write(&folder.join("source"), &sources)?;
 
     let bytes = compile(dir, &tool, &folder, &contract::world(slot, manifest.pingward.authors))?;
     let label = Label { name: manifest.name, version: manifest.version, description: manifest.description };
-    let component = label_component(&bytes, &label, Some(&revision(&tool.version, &sources)))
+    let component = label_component(&bytes, &label, Some(&inputs::revision(TOOL, &tool.version, &sources)))
         .map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
-    Ok(CompilerOutput { label, component, compiler: Some(format!("{TOOL} {}", tool.version)) })
+    Ok(CompilerOutput {
+        label,
+        component,
+        compiler: Some(format!("{TOOL} {}", tool.version)),
+        outside_packages: Vec::new(),
+    })
 }
 
 /// All inputs of the tool, with their paths: the entry, the contract, the SDK and the policy's modules.
@@ -145,15 +146,6 @@ fn without_comments(wit: &str) -> String {
     wit.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("///")).collect()
 }
 
-/// The digest of the tool's version and all its inputs.
-fn revision(tool: &str, sources: &[(String, String)]) -> String {
-    let mut inputs = format!("{TOOL} {tool}\n");
-    for (name, text) in sources {
-        inputs.push_str(&format!("{name} {}\n{text}", text.len()));
-    }
-    Digest::of(inputs.as_bytes()).to_string()
-}
-
 /// Generates the module that connects the policy with the contract. It imports the SDK first, which disables the clock
 /// before any code of the policy runs.
 fn entry(manifest: &Manifest, slot: Slot, dir: &Path, wit: &str) -> Result<String, BuildError> {
@@ -174,7 +166,7 @@ fn entry(manifest: &Manifest, slot: Slot, dir: &Path, wit: &str) -> Result<Strin
     ))
 }
 
-/// The policy's own modules with their paths, sorted. Skips hidden files, `node_modules`, `target` and the SDK.
+/// The policy's own modules with their paths, sorted. Follows links, and skips hidden files, `node_modules`, `target` and the SDK.
 fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
     let mut modules = Vec::new();
     let mut folders = vec![PathBuf::new()];
@@ -185,11 +177,10 @@ fn modules(dir: &Path) -> Result<Vec<(String, String)>, BuildError> {
             let entry = entry.map_err(file_error)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             let relative_path = relative_folder.join(&name);
-            let kind = entry.file_type().map_err(file_error)?;
 
             if name.starts_with('.') || ["node_modules", "target", "pingward"].contains(&name.as_str()) {
                 continue;
-            } else if kind.is_dir() {
+            } else if entry.path().is_dir() {
                 folders.push(relative_path);
             } else if name.ends_with(".js") || name.ends_with(".mjs") || typescript::output_of(&name).is_some() {
                 modules.push((relative_path.to_string_lossy().replace('\\', "/"), read(&dir.join(&relative_path))?));
@@ -329,9 +320,22 @@ mod tests {
 
         assert_eq!(
             crate::revision_of(&bytes).map(str::to_owned),
-            Some(revision(&manifest.tools.componentize.unwrap(), &sources)),
+            Some(inputs::revision(TOOL, &manifest.tools.componentize.unwrap(), &sources)),
             "its source, the SDK or the contract changed: run `.ci/generate components` with node installed, and commit"
         );
+    }
+
+    #[test]
+    fn modules_of_a_linked_folder_are_inputs() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("pay");
+        crate::project(&dir, "pay", Slot::Reward, Language::JavaScript).unwrap();
+        inputs::write(folder.path(), &[("shared/rates.js".to_owned(), "export const RATE = 7;")]).unwrap();
+        std::os::unix::fs::symlink("../shared", dir.join("shared")).unwrap();
+
+        let (manifest, slot) = Manifest::read(&dir).unwrap();
+        let shared = ("shared/rates.js".to_owned(), "export const RATE = 7;".to_owned());
+        assert!(sources(&dir, &manifest, slot).unwrap().contains(&shared));
     }
 
     #[test]

@@ -2,7 +2,11 @@
 //!
 //! A generated entry module imports the rule, and then `python/pingward_imports.py`, which adds the modules that the
 //! standard library imports late. In a reward or ban policy, `python/pingward_chance.py` reseeds Python's generators in
-//! each round. The snapshot contains random seeds, so two builds differ in their bytes.
+//! each round. The snapshot contains random seeds, so two builds differ in their bytes. The component therefore
+//! contains a digest of its inputs as `revision`.
+//!
+//! The tool gets a copy of the project's files. It cannot follow a link out of a folder, and Python would prefer a
+//! cached module in `__pycache__` to a source file of the same size and time.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,8 +17,11 @@ use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::Deserialize;
 
-use super::{BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, parse_slot, parse_toml, read};
+use super::{
+    BuildError, BuildOptions, CompilerOutput, Language, create_build_dir, inputs, parse_slot, parse_toml, read,
+};
 use crate::pack::{Label, label_component};
+use crate::sources;
 
 mod draws;
 
@@ -33,6 +40,10 @@ const IMPORTS_MODULE: &str = "pingward_imports";
 const IMPORTS_SOURCE: &str = include_str!("python/pingward_imports.py");
 const CHANCE_MODULE: &str = "pingward_chance";
 const CHANCE_SOURCE: &str = include_str!("python/pingward_chance.py");
+
+/// The folders of the inputs: one has the copy of the project, the other the generated modules.
+const PROJECT_FOLDER: &str = "project";
+const GENERATED_FOLDER: &str = "generated";
 
 /// The parts of `pyproject.toml` that matter here.
 #[derive(Deserialize)]
@@ -132,20 +143,42 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     }
     let tool = Tool::find(dir, &project.tool_version)?;
 
+    // The folder is emptied first, because `--target-dir` may put the last copy among the project's files.
     let folder = create_build_dir(dir, options, "python")?;
-    let entry = entry(project.slot);
-    for (module, text) in
-        [(ENTRY_MODULE, entry.as_str()), (IMPORTS_MODULE, IMPORTS_SOURCE), (CHANCE_MODULE, CHANCE_SOURCE)]
-    {
-        let path = folder.join(format!("{module}.py"));
-        fs::write(&path, text).map_err(|source| BuildError::File { path, source })?;
-    }
+    let files = read_inputs(dir, project.slot)?;
+    inputs::write(&folder, &files)?;
 
     let bytes = compile(dir, &project, &tool, &folder)?;
-    let component = label_component(&bytes, &project.label, None)
+    let revision = inputs::revision(TOOL, &project.tool_version, &files);
+    let component = label_component(&bytes, &project.label, Some(&revision))
         .map_err(|source| BuildError::Pack { dir: dir.to_path_buf(), source })?;
     let compiler = Some(format!("{TOOL} {}", project.tool_version));
-    Ok(CompilerOutput { label: project.label, component, compiler })
+    Ok(CompilerOutput { label: project.label, component, compiler, outside_packages: Vec::new() })
+}
+
+/// The generated modules and the project's files. A rule can read any data file while it is imported.
+fn read_inputs(dir: &Path, slot: Slot) -> Result<Vec<(String, Vec<u8>)>, BuildError> {
+    let entry = entry(slot);
+    let generated = [(ENTRY_MODULE, entry.as_str()), (IMPORTS_MODULE, IMPORTS_SOURCE), (CHANCE_MODULE, CHANCE_SOURCE)];
+    let mut files = Vec::new();
+    for (module, text) in generated {
+        files.push((format!("{GENERATED_FOLDER}/{module}.py"), text.as_bytes().to_vec()));
+    }
+
+    for path in sources::files(dir)? {
+        let name = path.strip_prefix(dir).unwrap_or(&path).to_string_lossy().into_owned();
+        if is_input(&name) {
+            let content = fs::read(&path).map_err(|source| BuildError::File { path, source })?;
+            files.push((format!("{PROJECT_FOLDER}/{name}"), content));
+        }
+    }
+    Ok(files)
+}
+
+/// An edit of the README or the cases, and the files that `build` and `test` write, must not change the revision.
+fn is_input(name: &str) -> bool {
+    let is_fault_case = name.contains(".fault") && name.ends_with(".toml");
+    !(["README.md", "cases.toml"].contains(&name) || name.ends_with(".wasm") || is_fault_case)
 }
 
 /// The module in which the tool looks for the slot's class. The rule comes first, because its imports determine which
@@ -249,7 +282,8 @@ fn compile(dir: &Path, project: &Project, tool: &Tool, folder: &Path) -> Result<
     let path = folder.join("component.wasm");
     let mut command = Command::new(&tool.program);
     command.current_dir(dir).args(["--quiet", "--wit-path", project.wit, "--world", project.world.as_str()]);
-    command.args(["componentize", "--python-path", ".", "--python-path"]).arg(folder);
+    command.args(["componentize", "--python-path"]).arg(folder.join(PROJECT_FOLDER));
+    command.arg("--python-path").arg(folder.join(GENERATED_FOLDER));
     command.arg("--output").arg(&path).arg(ENTRY_MODULE);
 
     // The tool takes the policy's packages from this environment, and otherwise from the active one.
@@ -368,6 +402,36 @@ mod tests {
         let error = build(&dir, &BuildOptions::default()).err().unwrap().to_string();
         assert!(error.contains("rule.py:3: `random.random` gives the same result in every call"), "{error}");
         assert!(error.ends_with("`random.Random(record.digest)`"), "{error}");
+    }
+
+    #[test]
+    fn the_revision_covers_sources_and_shared_code_but_not_tests_or_outputs() {
+        let revision = |dir: &Path| inputs::revision(TOOL, "1", &read_inputs(dir, Slot::Ban).unwrap());
+        let [(folder, dir), (_other_folder, other)] = [Slot::Ban; 2].map(new_project);
+        let first = revision(&dir);
+        assert_eq!(revision(&other), first);
+
+        let ignored = [
+            "README.md",
+            "cases.toml",
+            "tempo.fault-2.toml",
+            "tempo.wasm",
+            "test_rule.py",
+            "__pycache__/rule.pyc",
+            "wit_world/types.py",
+            "target/policies/python/component.wasm",
+            "env/pyvenv.cfg",
+        ];
+        inputs::write(&dir, &ignored.map(|name| (name.to_owned(), "edited"))).unwrap();
+        assert_eq!(revision(&dir), first);
+
+        fs::create_dir(folder.path().join("shared")).unwrap();
+        std::os::unix::fs::symlink("../shared", dir.join("shared")).unwrap();
+        for name in ["rule.py", "prices.json", REQUIREMENTS, "pyproject.toml", "wit/policy.wit", "../shared/rates.py"] {
+            let before = revision(&dir);
+            fs::write(dir.join(name), "edited").unwrap();
+            assert_ne!(revision(&dir), before, "{name}");
+        }
     }
 
     #[test]

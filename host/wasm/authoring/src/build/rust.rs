@@ -2,7 +2,9 @@
 //! environment variables and sets the build profile.
 
 mod dependencies;
+mod freshness;
 
+use std::collections::BTreeSet;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -12,7 +14,8 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 
 use self::dependencies::Symptom;
-use super::{BuildError, BuildOptions, CompilerOutput, STACK_BYTES};
+use self::freshness::{LocalPackage, TargetFolder};
+use super::{BuildError, BuildOptions, CompilerOutput, STACK_BYTES, read};
 use crate::pack::{Label, compiler_of, pack};
 
 /// Compilation target of policies in Rust. It has no system interface.
@@ -56,17 +59,25 @@ pub fn build(dir: &Path, options: &BuildOptions) -> Result<CompilerOutput, Build
     let package = Package::read(dir)?;
     let target_dir = options.target_dir.as_ref().unwrap_or(&package.target_dir).join("policies");
     let target_dir = absolute(target_dir)?;
+    let local_packages = local_packages(dir, options)?;
+
+    let mut target = TargetFolder::lock(&target_dir)?;
+    clean(dir, &target.begin_build(&local_packages)?, &target_dir, options)?;
     compile(dir, &toolchain, &package, &target_dir, options)
         .map_err(|error| dependencies::explain(dir, Symptom::DoesNotCompile, error))?;
 
     let module = target_dir.join(TARGET).join("component").join(format!("{}.wasm", package.library));
+    target.finish_build(&local_packages, &read(&module.with_extension("d"))?)?;
     let bytes = fs::read(&module).map_err(|source| BuildError::File { path: module, source })?;
     let component = pack(&bytes, &package.label).map_err(|source| {
         let needs_browser = source.to_string().contains("__wbindgen");
         let error = BuildError::Pack { dir: dir.to_path_buf(), source };
         if needs_browser { dependencies::explain(dir, Symptom::NeedsBrowser, error) } else { error }
     })?;
-    Ok(CompilerOutput { label: package.label, compiler: compiler_of(&component), component })
+
+    let outside = local_packages.into_iter().filter(|local| !local.folder.starts_with(&package.workspace));
+    let outside_packages = outside.map(|local| local.name).collect();
+    Ok(CompilerOutput { label: package.label, compiler: compiler_of(&component), component, outside_packages })
 }
 
 /// Properties of the rustc that the project's folder selects.
@@ -116,16 +127,9 @@ struct Package {
 impl Package {
     fn read(dir: &Path) -> Result<Self, BuildError> {
         let wrong = |reason: &str| BuildError::Manifest { dir: dir.to_path_buf(), reason: reason.to_string() };
-        let output = cargo(dir, &["metadata", "--no-deps", "--format-version", "1"])?
-            .stderr(Stdio::piped())
-            .output()
-            .map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?;
-        if !output.status.success() {
-            return Err(wrong(String::from_utf8_lossy(&output.stderr).trim()));
-        }
-
+        let output = cargo_output(dir, cargo(dir, &["metadata", "--no-deps", "--format-version", "1"])?)?;
         let metadata: Value =
-            serde_json::from_slice(&output.stdout).map_err(|_| wrong("`cargo metadata` did not print JSON"))?;
+            serde_json::from_str(&output).map_err(|_| wrong("`cargo metadata` did not print JSON"))?;
         let text = |value: Option<&Value>| value.and_then(Value::as_str).unwrap_or_default().to_string();
         let canonical_path = dir.join("Cargo.toml").canonicalize().ok();
         let packages = metadata.get("packages").and_then(Value::as_array).into_iter().flatten();
@@ -156,6 +160,30 @@ impl Package {
     }
 }
 
+/// The package in `dir`, and the local packages that its build compiles.
+fn local_packages(dir: &Path, options: &BuildOptions) -> Result<Vec<LocalPackage>, BuildError> {
+    let mut command = cargo(dir, &["tree", "--target", TARGET, "--edges", "normal,build"])?;
+    command.args(["--prefix", "none", "--format", "{p}", "--color", "never"]);
+    command.args(options.locked.then_some("--locked"));
+
+    let packages: BTreeSet<_> = cargo_output(dir, command)?.lines().filter_map(LocalPackage::parse).collect();
+    Ok(packages.into_iter().collect())
+}
+
+/// Deletes the compiled code of the packages with these names.
+fn clean(dir: &Path, names: &BTreeSet<String>, target_dir: &Path, options: &BuildOptions) -> Result<(), BuildError> {
+    // Without a name, cargo would delete the libraries from the registry too.
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let mut command = cargo_with_profile(dir, &["clean"], target_dir, options)?;
+    for name in names {
+        command.args(["--package", name.as_str()]);
+    }
+    cargo_output(dir, command).map(drop)
+}
+
 fn compile(
     dir: &Path,
     toolchain: &Toolchain,
@@ -163,14 +191,7 @@ fn compile(
     target_dir: &Path,
     options: &BuildOptions,
 ) -> Result<(), BuildError> {
-    let mut command = cargo(dir, &["build", "--lib", "--profile", "component", "--target", TARGET])?;
-    command.arg("--target-dir").arg(target_dir);
-    for setting in PROFILE {
-        command.args(["--config", setting]);
-    }
-    if options.locked {
-        command.arg("--locked");
-    }
+    let mut command = cargo_with_profile(dir, &["build", "--lib"], target_dir, options)?;
     command.env("CARGO_ENCODED_RUSTFLAGS", flags(toolchain, package, target_dir)?);
 
     let status = command.stdout(Stdio::null()).stderr(Stdio::inherit()).status();
@@ -204,6 +225,32 @@ fn flags(toolchain: &Toolchain, package: &Package, target_dir: &Path) -> Result<
         flags.push(to);
     }
     Ok(flags)
+}
+
+/// A cargo command for the target, the profile and the target folder of components.
+fn cargo_with_profile(
+    dir: &Path,
+    args: &[&str],
+    target_dir: &Path,
+    options: &BuildOptions,
+) -> Result<Command, BuildError> {
+    let mut command = cargo(dir, args)?;
+    command.args(["--profile", "component", "--target", TARGET, "--target-dir"]).arg(target_dir);
+    for setting in PROFILE {
+        command.args(["--config", setting]);
+    }
+    command.args(options.locked.then_some("--locked"));
+    Ok(command)
+}
+
+/// Runs cargo, and returns its standard output. Its messages appear only in the error.
+fn cargo_output(dir: &Path, mut command: Command) -> Result<String, BuildError> {
+    let output = command.output().map_err(|source| BuildError::NoRust { program: "cargo".into(), source })?;
+    if !output.status.success() {
+        let reason = String::from_utf8_lossy(&output.stderr).trim().to_string();
+        return Err(BuildError::Refused { dir: dir.to_path_buf(), tool: "cargo", reason });
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// A cargo command in the project's folder, without the environment variables that would affect the result.

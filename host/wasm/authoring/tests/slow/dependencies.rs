@@ -13,7 +13,7 @@ extern "C" { fn __wbindgen_describe(value: u32); }
 pub extern "C" fn __wbindgen_describe_date() { unsafe { __wbindgen_describe(1) } }
 "#;
 
-fn add_crate(dir: &Path, name: &str, manifest: &str, source: &str) {
+pub fn add_crate(dir: &Path, name: &str, manifest: &str, source: &str) {
     fs::create_dir_all(dir.join(name).join("src")).unwrap();
     // The compiler refuses a crate named wasm-bindgen before 0.2.88.
     let package = format!("[package]\nname = \"{name}\"\nversion = \"0.2.100\"\nedition = \"2021\"\n");
@@ -21,7 +21,7 @@ fn add_crate(dir: &Path, name: &str, manifest: &str, source: &str) {
     fs::write(dir.join(name).join("src/lib.rs"), source).unwrap();
 }
 
-fn edit(file: &Path, old: &str, new: &str) {
+pub fn edit(file: &Path, old: &str, new: &str) {
     let text = fs::read_to_string(file).unwrap();
     assert!(text.contains(old), "{text}");
     fs::write(file, text.replacen(old, new, 1)).unwrap();
@@ -38,7 +38,6 @@ fn project_with(folder: &Path, dependency: &str) -> PathBuf {
 }
 
 fn build_project(dir: &Path) -> Result<(), BuildError> {
-    // The projects have one name, so in a shared folder one could get the other's module.
     build(dir, &BuildOptions { target_dir: Some(dir.join("target")), locked: false }).map(drop)
 }
 

@@ -9,3 +9,4 @@
 
 mod dependencies;
 mod languages;
+mod repository;

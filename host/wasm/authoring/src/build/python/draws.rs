@@ -86,7 +86,7 @@ pub(super) fn find_fixed(folder: &Path, slot: Slot) -> Result<Option<FixedDraw>,
 
 /// Other files, such as the author's scripts, do not become part of the component.
 fn imported_modules(folder: &Path) -> Result<Vec<Module>, BuildError> {
-    let mut files = sources::files(folder);
+    let mut files = sources::files(folder)?;
     files.retain(|path| path.extension().is_some_and(|it| it == "py"));
 
     let mut names = BTreeSet::from(["rule".to_owned(), "__init__".to_owned()]);
