@@ -139,7 +139,7 @@ use serde::Serialize;
 use serde_json::Value;
 pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
 pub use shadow::{
-    DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowView, SumsView, WorstStandingView,
+    DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowStop, ShadowView, SumsView, WorstStandingView,
 };
 pub use staging::{DryRunView, Rehearsed, RemovedView, StagedView, TrialView};
 pub use state::{NodeState, StateFilter, StateView};

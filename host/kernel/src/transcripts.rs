@@ -13,6 +13,7 @@ mod policy_rollback;
 mod previews;
 mod print;
 mod random;
+mod replays;
 mod run;
 mod stored_rows;
 pub(crate) mod world;

@@ -3,6 +3,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::builtin;
+use kernel::Operation;
 use kernel::policies::interface::{Description, Slot};
 use serde_json::{Value, json};
 
@@ -204,7 +205,13 @@ async fn a_signing_policy_is_staged_but_cannot_be_simulated() {
 
 #[tokio::test]
 async fn a_dry_run_returns_differences_and_stages_nothing() {
-    let mut rig = Rig::new().await.with_followers(3).await;
+    // The dry run also calls the reward policy, and the rig's own is no component.
+    let rig = Rig::new().await;
+    let reward = upload(&rig, "/v1/policies/reward", &[("component", builtin::REWARD.component)]).await.json();
+    let policy = reward["digest"].as_str().unwrap().parse().unwrap();
+    rig.decide(Operation::Activate { slot: Slot::Reward, policy, round: None }).await;
+
+    let mut rig = rig.with_followers(3).await;
     let none = upload(&rig, "/v1/policies/ban?dry_run=true", &[("component", strikes())]).await;
     assert_eq!((none.status, &none.json()["differences"]), (StatusCode::OK, &Value::Null), "{}", none.text);
     for down in [&[1][..], &[1, 2], &[1], &[], &[]] {
@@ -220,6 +227,7 @@ async fn a_dry_run_returns_differences_and_stages_nothing() {
     assert_eq!((&found["rounds"], &found["since_round"]), (&json!(5), &json!(1)), "{run}");
     assert_eq!((&found["active"]["banned"], &found["shadow"]["banned"]), (&json!(1), &json!(0)), "{run}");
     assert_eq!(found["shadow"]["suspended"], 1, "{run}");
+    assert_eq!(found["stopped"], Value::Null, "{run}");
     let names: Vec<&str> = found["members"].as_array().unwrap().iter().filter_map(|m| m["name"].as_str()).collect();
     assert!(names.contains(&"follower-1"), "{run}");
     assert_eq!(rig.fingerprint(), before);
@@ -237,6 +245,15 @@ async fn a_dry_run_returns_differences_and_stages_nothing() {
     let changes = rig.read("/v1/changes?kind=activation&limit=1").await;
     let replaced = &changes["changes"][0]["replaced"];
     assert_eq!(json!([replaced["name"], replaced["config"]]), json!(["rule", { "level": 3 }]), "{changes}");
+
+    // The comparison ends before the first round of a policy that cannot run here.
+    let reasons = vec!["missed".into(), "answered".into()];
+    rig.install(Slot::Reward, "{}", Description { name: "second".into(), reasons, ..Description::default() }).await;
+    let last = rig.settle(&[]).await.0;
+    rig.settle(&[]).await;
+    let run = upload(&rig, "/v1/policies/ban?dry_run=true", &[("component", strikes())]).await.json();
+    let stopped = &run["differences"]["stopped"];
+    assert_eq!(json!([stopped["round"], stopped["reason"]]), json!([last, "not_compiled"]), "{run}");
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
-use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Tally};
+use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Stop, StopReason, Tally};
 use kernel::replay::worst::{Side, WorstStanding, severity};
 use kernel::{Digest, NodeId, RoundId};
 use serde::{Deserialize, Serialize};
@@ -61,6 +61,9 @@ pub struct ShadowView {
     pub fault: Option<ShadowFault>,
     /// The round in which the policy had enough faults for an automatic rollback. The simulation stops there.
     pub returned: Option<u64>,
+    /// Where and why the comparison has ended early; null if it has not.
+    #[serde(default)]
+    pub stopped: Option<ShadowStop>,
     /// Whether this super missed rounds at the start of the simulation.
     pub late: bool,
     /// Whether the simulation waits for a policy that this super has not prepared.
@@ -69,6 +72,35 @@ pub struct ShadowView {
     pub members: Vec<DiffersView>,
     /// The last rounds, oldest first.
     pub recent: Vec<ShadowRound>,
+}
+
+/// The early end of a comparison.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ShadowStop {
+    /// The comparison ends with this round.
+    pub round: u64,
+    /// `faults`, `not_replayable`, `not_compiled` or `time_limit`.
+    pub reason: Cow<'static, str>,
+    /// The reason and its remedy, for people.
+    pub message: String,
+}
+
+impl From<Stop> for ShadowStop {
+    fn from(stop: Stop) -> Self {
+        let message = match stop.reason {
+            StopReason::Faults => "the policy failed too often",
+            StopReason::NotReplayable => {
+                "the next round cannot be replayed from the history; try again with later rounds"
+            }
+            StopReason::NotCompiled => {
+                "this super has not compiled a policy of the next round; `pingward policy stage --dry-run` compiles it"
+            }
+            StopReason::TimeLimit => {
+                "the super's time for a dry run is over; `pingward policy stage --dry-run` has no limit"
+            }
+        };
+        Self { round: stop.round.0, reason: stop.reason.name().into(), message: message.into() }
+    }
 }
 
 /// Totals of all simulated rounds.
@@ -219,7 +251,8 @@ impl ShadowView {
                 kind: fault.kind.name().into(),
                 message: fault.message.clone(),
             }),
-            returned: tally.rollback_round.map(|round| round.0),
+            returned: tally.rollback_round().map(|round| round.0),
+            stopped: tally.stop.map(Into::into),
             late: false,
             waits: false,
             members: members

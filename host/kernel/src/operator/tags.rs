@@ -84,7 +84,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<Reply, Rejection> {
         match self.tag_for(&operate.operation) {
-            Some(tag) if tag != expected => Err(Rejection::Changed { tag }),
+            Some(tag) if tag != expected && effects.checks_tags() => Err(Rejection::Changed { tag }),
             Some(_) => self.operate(operate, effects),
             // An unknown member has no tag. `operate` rejects the decision with the reason.
             None if self.target_of(&operate.operation).is_some() => self.operate(operate, effects),

@@ -21,7 +21,7 @@ pub use trace::{Trace, TraceRound};
 
 use crate::members::QueueState;
 use crate::policies::PolicyRow;
-use crate::replay::shadow::{Shadow, is_about_records};
+use crate::replay::shadow::Shadow;
 use crate::replay::simulation::{Decide, Rules};
 use crate::{Command, Digest, LogIndex, NodeId, Settings, State};
 
@@ -140,7 +140,7 @@ impl Run {
         }
 
         match (&mut self.cluster, step) {
-            (Cluster::Recorded(state), Step::Entry(index, command)) if !is_about_records(command) => {
+            (Cluster::Recorded(state), Step::Entry(index, command)) => {
                 let outcome = state.replay(*index, command);
                 self.score.add_round(state, &outcome, |node| recorded_sighting(state, node));
             }
@@ -148,12 +148,12 @@ impl Run {
                 shadow.rules = self.rules;
                 let Some((_, outcome)) = shadow.follow(*index, command, decide) else { return };
                 self.score.add_round(&shadow.simulated, &outcome, |node| recorded_sighting(&shadow.real, node));
-                self.score.rollback_round = shadow.tally().rollback_round;
+                self.score.rollback_round = shadow.tally().rollback_round();
             }
             (Cluster::Trace(cluster), Step::TraceRound { following }) => {
                 cluster.settle(following.as_ref(), self.rules, decide, &mut self.score);
             }
-            // The step concerns only records, or does not belong to this run's kind of input.
+            // The step does not belong to this run's kind of input.
             _ => {}
         }
     }

@@ -5,6 +5,11 @@
 //! affect real decisions. The same log and policies give the same shadow on any machine. A dry run is a shadow of past
 //! rounds.
 //!
+//! The real state applies every command, so it is the cluster's state, and it alone decides whether a command's
+//! conditions hold. The simulation applies what the real state has accepted, and copies the policies that it schedules.
+//!
+//! Invariant: a shadow compares every round, or its tally has a [`Stop`].
+//!
 //! The shadow has less data where the two states diverge. A member that is banned in reality is not pinged, so the
 //! shadow sees it as unknown, and as down if it stays away after the ban. A member that is banned only in the shadow
 //! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the
@@ -16,13 +21,13 @@ use alloc::vec::Vec;
 
 use crate::members::Member;
 use crate::members::admission::Terms;
-use crate::policies::PolicyRow;
 use crate::policies::interface::{Fault, Slot, presence};
+use crate::policies::{PolicyRow, ScheduledActivation};
 use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{
-    Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, OperateOnce, Operation, Outcome, Points,
-    Rejection, RoundId, RoundRecord, RowWrite, Settle, SlotDecision, Standing, State,
+    Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, Operation, Outcome, Points, Rejection,
+    RoundId, RoundRecord, RowWrite, Settle, SlotDecision, Standing, State,
 };
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -66,8 +71,37 @@ pub struct Tally {
     pub members: BTreeMap<NodeId, MemberDifference>,
     /// The last fault of the shadowed policy, and its round.
     pub fault: Option<(RoundId, Fault)>,
-    /// The round in which the policy had enough faults for an automatic rollback. The shadow ends with that round.
-    pub rollback_round: Option<RoundId>,
+    /// `None` unless the comparison has ended early.
+    pub stop: Option<Stop>,
+}
+
+impl Tally {
+    /// The round in which the policy had enough faults for an automatic rollback.
+    pub fn rollback_round(&self) -> Option<RoundId> {
+        self.stop.filter(|stop| stop.reason == StopReason::Faults).map(|stop| stop.round)
+    }
+}
+
+/// The early end of a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Stop {
+    /// No later round was compared.
+    pub round: RoundId,
+    pub reason: StopReason,
+}
+
+crate::named_enum! {
+    /// Why a comparison has ended early.
+    pub enum StopReason {
+        /// The policy has enough faults for an automatic rollback.
+        Faults = "faults",
+        /// A replayed state rejects a settlement that the cluster has accepted.
+        NotReplayable = "not_replayable",
+        /// The next round needs a policy that this machine has not compiled.
+        NotCompiled = "not_compiled",
+        /// The time for a dry run on a super is over.
+        TimeLimit = "time_limit",
+    }
 }
 
 /// Totals of one state over all rounds so far.
@@ -126,16 +160,6 @@ pub struct RoundDifference {
     pub fault: Option<Fault>,
 }
 
-/// A settlement that the real state has accepted.
-struct RealSettlement<'a> {
-    settle: &'a Settle,
-    /// The real queue before the settlement, which is the order of the report's members.
-    order: &'a [NodeId],
-    /// The digest of the settlement before it.
-    seed: Digest,
-    outcome: &'a Outcome,
-}
-
 /// A round as one of the two states has settled it.
 struct SettledRound<'a> {
     record: &'a RoundRecord,
@@ -162,15 +186,16 @@ impl Shadow {
     /// activation. `state` need not contain the bytes of components.
     pub fn begin(state: State, slot: Slot, policy: Digest, row: &PolicyRow) -> Self {
         let mut shadow = Self { slot, policy: Some(policy), ..Self::with_policies_of_log(state) };
-        shadow.simulated.activate_candidate(slot, policy, row);
+        // An activation would reset the guardrails' counts, and so make the active policy differ from itself.
+        if shadow.real.slot(slot).row.active != Some(policy) {
+            shadow.simulated.activate_candidate(slot, policy, row);
+        }
+        shadow.keep_candidate();
         shadow
     }
 
     /// Starts a shadow in which the same policies decide as in reality.
-    pub(crate) fn with_policies_of_log(state: State) -> Self {
-        let mut real = state;
-        // Drop the records: no policy that can be shadowed sees them.
-        (real.batches, real.contents, real.record_index) = Default::default();
+    pub(crate) fn with_policies_of_log(real: State) -> Self {
         let simulated = real.clone();
         let tally = Tally { since: real.meta.settled, ..Tally::default() };
         Self {
@@ -198,9 +223,23 @@ impl Shadow {
         self.real.meta.applied
     }
 
-    /// The last settled round that the shadow applied.
+    /// The last round that the simulation has settled.
     pub const fn settled(&self) -> RoundId {
-        self.real.meta.settled
+        self.simulated.meta.settled
+    }
+
+    /// Ends the comparison with the last settled round, unless it has ended already.
+    pub fn stop(&mut self, reason: StopReason) {
+        let round = self.settled();
+        self.tally.stop.get_or_insert(Stop { round, reason });
+    }
+
+    /// Stops the comparison if it lacks rounds, although it has got all entries up to the settlement of `last`. The log
+    /// also has settlements that the cluster has rejected, so only the caller knows that a round is missing.
+    pub fn require_round(&mut self, last: RoundId) {
+        if self.settled() < last {
+            self.stop(StopReason::NotReplayable);
+        }
     }
 
     /// The differences so far.
@@ -236,57 +275,82 @@ impl Shadow {
         command: &Command,
         decide: &mut Decide<'_>,
     ) -> Option<(RoundDifference, Outcome)> {
-        if self.tally.rollback_round.is_some() {
+        if self.tally.stop.is_some() {
             return None;
         }
-        if is_about_records(command) {
-            for state in [&mut self.real, &mut self.simulated] {
-                state.meta.applied = index;
-            }
-            return None;
-        }
-
-        let order = self.real.queue.clone();
-        let seed = self.real.meta.settled_digest;
-        let outcome = self.real.replay(index, command);
-
-        // An over-claim is rejected but still costs a penalty, so it has an effect.
-        if matches!(command, Command::Claim(_)) && matches!(outcome.reply, Err(Rejection::Overclaim { .. })) {
-            self.simulated.apply_in(Mode::Simulated, index, command);
-            return None;
-        }
-        if outcome.reply.is_err() {
-            self.simulated.meta.applied = index;
-            return None;
-        }
-
         let Command::Settle(settle) = command else {
             self.apply_other(index, command);
             return None;
         };
-        self.settle(index, RealSettlement { settle, order: &order, seed, outcome: &outcome }, decide)
+
+        // A settlement can renew a suspension, so only the state before it shows which ones were due.
+        let order = self.real.queue.clone();
+        let mut report = settle.report.reorder(&order, &self.simulated.queue);
+        self.simulated.add_return_requests(&mut report, &self.real);
+        let next = NextRound { index, report, now_ms: settle.now_ms, seed: self.real.meta.settled_digest };
+
+        let outcome = self.real.replay(index, command);
+        let Some(real_round) = SettledRound::of(&outcome, &order) else {
+            self.follow_rejection(index);
+            return None;
+        };
+        self.settle(next, settle, &real_round, decide)
     }
 
-    /// Applies a command other than a settlement to the simulation. Skips an operator's choice of a policy for the
-    /// shadowed slot.
+    /// Applies a command other than a settlement to both states.
     fn apply_other(&mut self, index: LogIndex, command: &Command) {
-        // The real state has already met the command's condition. The tag of the simulated state may differ.
-        let applicable = if let Command::OperateIf(conditional) = command {
-            Some(Command::Operate(conditional.operate.clone()))
-        } else if let Command::OperateOnce(once) = command {
-            // The idempotency key stays, because a repeated request must have no effect in the simulation either.
-            Some(Command::OperateOnce(OperateOnce { tag: None, ..(**once).clone() }.into()))
-        } else if let Command::Claim(claim) = command {
-            self.limit_claim(claim).map(Command::Claim)
-        } else {
-            Some(command.clone())
-        };
+        let scheduled = Slot::ALL.map(|slot| self.real.slot(slot).row.scheduled);
 
-        match applicable.filter(|command| !self.chooses_policy(command)) {
-            Some(command) => drop(self.simulated.apply_in(Mode::Simulated, index, &command)),
-            None => self.simulated.meta.applied = index,
+        match (self.real.replay(index, command).reply, command) {
+            (Ok(_), Command::Claim(claim)) => match self.limit_claim(claim) {
+                Some(claim) => drop(self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(claim))),
+                None => self.follow_rejection(index),
+            },
+            // An over-claim is rejected, but costs a penalty that depends on the state.
+            (Ok(_), _) | (Err(Rejection::Overclaim { .. }), _) => {
+                self.simulated.apply_in(Mode::Simulated, index, command);
+                self.mirror_objection(command);
+                self.mirror_schedules(scheduled);
+            }
+            (Err(_), _) => self.follow_rejection(index),
         }
-        self.mirror_objection(command);
+    }
+
+    /// Copies what even a rejected command changes: the time, and the requests for approvals, which fix the rows of a
+    /// payout. The simulation must not get the command, because it might accept it.
+    fn follow_rejection(&mut self, index: LogIndex) {
+        self.simulated.meta.applied = index;
+        self.simulated.advance_time_unchecked(self.real.meta.stamp_ms);
+        self.simulated.meta.change_requests.clone_from(&self.real.meta.change_requests);
+        self.simulated.attachments.clone_from(&self.real.attachments);
+    }
+
+    /// Copies the changes of policies that a command has scheduled or cancelled in reality. The simulation has other
+    /// candidates and faults, so it may have rejected the command. `before` has the order of [`Slot::ALL`].
+    fn mirror_schedules(&mut self, before: [Option<ScheduledActivation>; Slot::ALL.len()]) {
+        for (slot, before) in Slot::ALL.into_iter().zip(before) {
+            let real = &self.real.slot(slot).row;
+            if real.scheduled == before {
+                continue;
+            }
+
+            let row = &mut self.simulated.slot_mut(slot).row;
+            row.scheduled = real.scheduled;
+            row.last_rollback.clone_from(&real.last_rollback);
+            if let Some((digest, policy)) = real.target().and_then(|digest| self.real.policies.get_key_value(&digest)) {
+                self.simulated.policies.insert(*digest, policy.clone());
+            }
+        }
+        self.keep_candidate();
+    }
+
+    /// Drops the change that is scheduled for the shadowed slot. A repeated activation of the really active policy
+    /// stays, because it replaces nothing, but ends a hold in reality.
+    fn keep_candidate(&mut self) {
+        let Some(policy) = self.policy else { return };
+        let is_active = self.real.slot(self.slot).row.active == Some(policy);
+        let row = &mut self.simulated.slot_mut(self.slot).row;
+        row.scheduled = row.scheduled.filter(|scheduled| is_active && scheduled.policy == Some(policy));
     }
 
     /// Carries an owner's objection, and an operator's answer to it, over from the real state to the simulation.
@@ -308,14 +372,6 @@ impl Shadow {
         }
     }
 
-    /// Whether the command changes the policy of the shadowed slot, and so must not apply to the simulation.
-    fn chooses_policy(&self, command: &Command) -> bool {
-        // `AcceptMoves` names a slot too, but must apply. Otherwise moves that both states hold would stay held only in
-        // the simulation, and look like a difference between the policies.
-        let operation = command.operation().filter(|operation| !matches!(operation, Operation::AcceptMoves(_)));
-        self.policy.is_some() && operation.and_then(Operation::slot) == Some(self.slot)
-    }
-
     /// Reduces a paid claim to the points that the member has earned in the simulation; `None` if it has none.
     fn limit_claim(&self, claim: &Claim) -> Option<Claim> {
         let earned = self.simulated.members.get(&claim.node)?.hot.earned;
@@ -326,32 +382,35 @@ impl Shadow {
         if earned > Points::ZERO { Some(Claim { amount, ..claim.clone() }) } else { None }
     }
 
+    /// Simulates the round that `settle` has settled in reality.
     fn settle(
         &mut self,
-        index: LogIndex,
-        real: RealSettlement<'_>,
+        mut next: NextRound,
+        settle: &Settle,
+        real_round: &SettledRound<'_>,
         decide: &mut Decide<'_>,
     ) -> Option<(RoundDifference, Outcome)> {
-        let RealSettlement { settle, order, seed, outcome } = real;
-        self.rejoin_members(index, settle, order);
+        self.rejoin_members(next.index, settle, real_round.queue);
+        self.simulated.mark_down_after_bans(&mut next.report, &self.real);
 
         let queue = self.simulated.queue.clone();
-        let mut report = settle.report.reorder(order, &queue);
-        self.simulated.complete_report(&mut report, &self.real);
-        let next = NextRound { index, report, now_ms: settle.now_ms, seed };
         let simulated_outcome = self.simulated.simulate_round(next, self.rules, &mut |inputs| {
             let mut decided = decide(inputs);
             copy_machine_fault(&settle.ban, &mut decided.ban);
             copy_machine_fault(&settle.reward, &mut decided.reward);
             decided
         });
-        self.follow_replaced_keys(outcome);
+        self.follow_replaced_keys(real_round.outcome);
 
-        let real_round = SettledRound::of(outcome, order)?;
-        let simulated_round = SettledRound::of(&simulated_outcome, &queue)?;
-        let difference = self.compare(&real_round, &simulated_round);
-        if self.policy.is_some_and(|policy| self.simulated.has_failed_too_often(self.slot, policy)) {
-            self.tally.rollback_round = Some(difference.round);
+        let Some(simulated_round) = SettledRound::of(&simulated_outcome, &queue) else {
+            self.stop(StopReason::NotReplayable);
+            return None;
+        };
+        let difference = self.compare(real_round, &simulated_round);
+        if difference.fault.is_some()
+            && self.policy.is_some_and(|policy| self.simulated.has_failed_too_often(self.slot, policy))
+        {
+            self.stop(StopReason::Faults);
         }
         Some((difference, simulated_outcome))
     }
@@ -517,21 +576,6 @@ impl ShadowTotals {
         self.clamped += u64::from(record.clamped);
         self.faults += record.slots.iter().filter(|part| part.slot == slot && part.fault.is_some()).count() as u64;
     }
-}
-
-/// Whether a command concerns only records.
-pub(crate) const fn is_about_records(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::Order(_)
-            | Command::Seal(_)
-            | Command::Evidence(_)
-            | Command::ValidatorConnected(_)
-            | Command::RenewAttempt(_)
-            | Command::AddRecordFacts(_)
-            | Command::RecordsReturned(_)
-            | Command::PolicyReadiness(_)
-    )
 }
 
 #[cfg(test)]

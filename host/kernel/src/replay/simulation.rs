@@ -2,7 +2,7 @@
 //! [backtests](crate::replay::backtest).
 //!
 //! A simulation reuses the reports of real rounds, but its queue and standings can differ from the real ones. So
-//! [`Report::reorder`] fits a report to the simulated queue, and `complete_report` adds what supers would have seen.
+//! [`Report::reorder`] fits a report to the simulated queue, and other functions add what supers would have seen.
 //!
 //! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
 //! cluster. It leaves out only the work that serves the disk, readers and other supers.
@@ -95,28 +95,36 @@ impl State {
         is_replaced || row.has_failed_too_often(self.meta.settings.return_faults)
     }
 
-    /// Adds to a real report what supers would have seen of the members whose simulated standing differs.
-    pub(crate) fn complete_report(&self, report: &mut Report, real: &Self) {
+    /// A live follower asks to return when its suspension is due. The real report shows whether it asked only if the
+    /// same suspension is due in reality too. Otherwise, this assumes that it asked. `real` has not settled the
+    /// report's round yet.
+    pub(crate) fn add_return_requests(&self, report: &mut Report, real: &Self) {
         for (at, (node, member)) in self.queued().enumerate() {
-            if let Some(real_member) = real.members.get(node) {
-                self.add_return_request(report, at, member, real_member);
-                mark_down_after_ban(report, at, real_member, &real.meta);
+            let presence = report.presence(at);
+            if !member.asks_to_return(self.meta.settled, presence) {
+                continue;
+            }
+
+            let Some(real_member) = real.members.get(node) else { continue };
+            let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
+                && real_member.asks_to_return(self.meta.settled, presence);
+            if !is_due_too {
+                report.return_requests.set(at);
             }
         }
     }
 
-    /// A live follower asks to return when its suspension is due. The real report shows whether it asked only if the
-    /// same suspension is due in reality too. Otherwise, this assumes that it asked.
-    fn add_return_request(&self, report: &mut Report, at: usize, member: &Member, real_member: &Member) {
-        let presence = report.presence(at);
-        if !member.asks_to_return(self.meta.settled, presence) {
-            return;
-        }
-
-        let is_due_too = real_member.hot.excluded_at == member.hot.excluded_at
-            && real_member.asks_to_return(self.meta.settled, presence);
-        if !is_due_too {
-            report.return_requests.set(at);
+    /// No super pings a member that the real policy has banned. If it stays away after that ban, it counts as down,
+    /// because a milder policy would otherwise never judge it. `real` has settled the report's round.
+    pub(crate) fn mark_down_after_bans(&self, report: &mut Report, real: &Self) {
+        for (at, node) in self.queue.iter().enumerate() {
+            if report.presence(at) == Presence::Unknown
+                && real.members.get(node).is_some_and(|member| member.stays_away_after_ban(&real.meta))
+                && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
+            {
+                *code = Presence::Down.code();
+                *facts = fact::ABSENT;
+            }
         }
     }
 
@@ -144,18 +152,6 @@ impl State {
             author: None,
         };
         self.apply_in(Mode::Simulated, self.meta.applied, &Command::Operate(operate));
-    }
-}
-
-/// No super pings a member that the real policy has banned. If it stays away after that ban, it counts as down, because
-/// a milder policy would otherwise never judge it.
-fn mark_down_after_ban(report: &mut Report, at: usize, real_member: &Member, real_meta: &Meta) {
-    if report.presence(at) == Presence::Unknown
-        && real_member.stays_away_after_ban(real_meta)
-        && let (Some(code), Some(facts)) = (report.presence.get_mut(at), report.facts.get_mut(at))
-    {
-        *code = Presence::Down.code();
-        *facts = fact::ABSENT;
     }
 }
 

@@ -82,7 +82,10 @@ pub(crate) fn apply_memory_change<T>(
             let row = bytes.get_mut((number % BLOCK_MEMBERS) as usize * row_bytes..).unwrap_or_default();
             row.iter_mut().zip(xor).for_each(|(byte, xor)| *byte ^= xor);
         }
-        if effects.mode != Mode::Simulated {
+        if effects.mode == Mode::Simulated {
+            // The handover to another policy depends on whether the memory is empty.
+            memory.drop_if_zero(block);
+        } else {
             changed_blocks.insert(block);
         }
     }

@@ -17,7 +17,7 @@ use api::view::ShadowStatus;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::{Policy, Slot};
 use kernel::policies::{PolicyRow, ShadowRun};
-use kernel::replay::shadow::{RoundDifference, Shadow};
+use kernel::replay::shadow::{RoundDifference, Shadow, StopReason};
 use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};
 use parking_lot::Mutex;
 use policy::{PreparedPolicy, Purpose};
@@ -33,7 +33,7 @@ use crate::policy_manager::PolicyManager;
 pub const RECENT: usize = 100;
 /// Most rounds in a dry run on a super. The command line replays longer periods in its own process.
 pub const DRY_ROUNDS: u64 = 100;
-/// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run covers fewer rounds.
+/// Time limit of a dry run, because a client waits for the result. In a large cluster, a dry run stops early.
 const DRY_TIME: Duration = Duration::from_secs(15);
 /// Time limit of one step, so that a stopping node does not wait for a shadow that is far behind.
 const STEP_TIMEOUT: Duration = Duration::from_millis(200);
@@ -93,7 +93,8 @@ pub async fn run(runner: Box<ShadowRunner>, draining: CancellationToken) -> Resu
     let mut behind = false;
 
     loop {
-        let Applied { index: now, settled } = *applied.borrow_and_update();
+        let now = *applied.borrow_and_update();
+        let settled = now.settled;
         let targets = runner.group.read(|state| Slot::OF_ROUNDS.map(|slot| (slot, state.slot(slot).row.shadow)));
         // Commands between two settlements are processed together with the second settlement.
         let is_due = last_checked.replace((settled, targets)) != Some((settled, targets)) || behind;
@@ -176,9 +177,8 @@ impl ShadowRunner {
     }
 
     /// Processes new log entries for a limited time. Returns whether some are left.
-    fn process_log(&self, running: &mut RunningShadow, last: LogIndex) -> Result<bool, StoreError> {
-        // The shadow has ended, because its policy failed too often.
-        if running.shadow.tally().rollback_round.is_some() {
+    fn process_log(&self, running: &mut RunningShadow, last: Applied) -> Result<bool, StoreError> {
+        if running.shadow.tally().stop.is_some() {
             return Ok(false);
         }
 
@@ -188,7 +188,7 @@ impl ShadowRunner {
         let RunningShadow { shadow, recent, is_waiting, .. } = running;
         let mut is_out_of_time = false;
 
-        let is_complete = self.store.for_each_command(shadow.applied(), last, |index, command| {
+        let is_complete = self.store.for_each_command(shadow.applied(), last.index, |index, command| {
             *is_waiting = matches!(command, Command::Settle(_))
                 && !shadow.policies().all(|policy| self.policies.is_prepared(&policy));
             if *is_waiting {
@@ -202,8 +202,11 @@ impl ShadowRunner {
             }
 
             is_out_of_time = Instant::now() >= until;
-            !is_out_of_time
+            !is_out_of_time && shadow.tally().stop.is_none()
         })?;
+        if shadow.applied() >= last.index {
+            shadow.require_round(last.settled);
+        }
 
         // The history no longer contains the last processed entry. Commands may be missing, so start the shadow again.
         if !is_complete && let Some(restarted) = self.start(slot, running.target)? {
@@ -306,9 +309,18 @@ pub fn dry_run(
 
     let until = Instant::now() + DRY_TIME;
     let has_history = store.for_each_command(shadow.applied(), last, |index, command| {
+        if matches!(command, Command::Settle(_)) && shadow.settled() < settled {
+            if Instant::now() >= until {
+                shadow.stop(StopReason::TimeLimit);
+            } else if shadow.policies().any(|policy| policy != admitted.digest && !policies.is_prepared(&policy)) {
+                shadow.stop(StopReason::NotCompiled);
+            }
+        }
+
         shadow.apply_entry(index, &command, &mut |inputs| decide(inputs, &find));
-        Instant::now() < until
+        shadow.tally().stop.is_none()
     })?;
+    shadow.require_round(settled);
     Ok(has_history.then_some(shadow))
 }
 

@@ -53,6 +53,12 @@ impl Effects {
         Self { index, mode, ..Self::default() }
     }
 
+    /// Whether a command must find the state for which it was made. A simulation differs from that state, and gets only
+    /// the commands that the real state has accepted.
+    pub(crate) fn checks_tags(&self) -> bool {
+        self.mode != Mode::Simulated
+    }
+
     /// Marks a member as changed, so that the part of it that changes each round is stored.
     pub(crate) fn store_hot(&mut self, number: MemberNumber) {
         if self.mode != Mode::Stored {

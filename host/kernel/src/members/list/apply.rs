@@ -89,13 +89,15 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let change = &sync.change;
         let tag = self.list_tag(&change.list);
-        if tag != sync.tag {
+        if tag != sync.tag && effects.checks_tags() {
             return Err(Rejection::Changed { tag });
         }
 
         let changes = self.possible_changes(change, SYNC_ROWS)?;
         // A claim, a ban, an expulsion or another list has blocked a row since the plan.
-        if changes.len() < change.size() || self.has(Feature::SafeDefaults) && self.conflicts_with_ban(&changes) {
+        let is_blocked =
+            changes.len() < change.size() || self.has(Feature::SafeDefaults) && self.conflicts_with_ban(&changes);
+        if is_blocked && effects.checks_tags() {
             return Err(Rejection::Changed { tag });
         }
 

@@ -131,11 +131,7 @@ fn a_shadow_of_the_active_policy_has_no_differences() {
             members
         };
         assert_eq!(decided(&cluster.shadow.simulated), decided(&cluster.world.state));
-
-        // A simulation also keeps blocks that are all zero.
-        let mut memory = cluster.shadow.simulated.slots[1].memory.clone();
-        memory.drop_if_zero(0);
-        assert_eq!(memory, cluster.world.state.slots[1].memory);
+        assert_eq!(cluster.shadow.simulated.slots[1].memory, cluster.world.state.slots[1].memory);
         bans = cluster.shadow.tally.simulated.banned;
     }
 
@@ -278,16 +274,54 @@ fn a_shadow_ends_after_three_faults_like_an_active_policy() {
     let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "broken-ban", &[]);
     for rounds in 1..=2 {
         assert!(cluster.round(&["A"]).fault.is_some());
-        assert_eq!((cluster.shadow.tally().simulated.faults, cluster.shadow.tally().rollback_round), (rounds, None));
+        assert_eq!((cluster.shadow.tally().simulated.faults, cluster.shadow.tally().stop), (rounds, None));
     }
 
     let last = cluster.round(&[]);
-    assert_eq!(cluster.shadow.tally().rollback_round, Some(last.round));
+    assert_eq!(cluster.shadow.tally().stop, Some(Stop { round: last.round, reason: StopReason::Faults }));
 
     let settle = cluster.world.settlement(&SimulatedRound::default());
     let tally = cluster.shadow.tally().clone();
     assert_eq!(cluster.apply(Command::Settle(Box::new(settle))), None);
     assert_eq!(*cluster.shadow.tally(), tally);
+}
+
+#[test]
+fn a_shadow_that_cannot_replay_a_round_says_where_it_has_stopped() {
+    for is_real in [true, false] {
+        let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes", &[]);
+        let round = cluster.round(&[]).round;
+        cluster.shadow.require_round(round);
+        assert_eq!(cluster.shadow.tally().stop, None);
+
+        // Each state rejects a settlement for another round than its next one.
+        let mut settle = cluster.world.settlement(&SimulatedRound::default());
+        if is_real {
+            cluster.shadow.real.meta.settled = RoundId(0);
+        } else {
+            cluster.shadow.real.meta.settled = settle.round;
+            settle.round = settle.round.next();
+            settle.report.round = settle.round;
+        }
+        assert_eq!(cluster.apply(Command::Settle(Box::new(settle))), None);
+        assert_eq!(cluster.shadow.tally().stop.is_none(), is_real, "only the caller knows what the cluster accepted");
+
+        cluster.shadow.require_round(round.next());
+        assert_eq!(cluster.shadow.tally().stop, Some(Stop { round, reason: StopReason::NotReplayable }));
+    }
+}
+
+#[test]
+fn a_shadow_follows_an_activation_in_the_other_slot_that_its_own_state_rejects() {
+    let mut cluster = ShadowedCluster::new(&["flat:10", "lenient"], "strikes", &[]);
+    cluster.world.stage("all:3", true);
+    cluster.index = cluster.world.state.meta.applied;
+    cluster.shadow.real = cluster.world.state.clone();
+
+    // The simulation does not know this policy.
+    cluster.operate(Operation::Activate { slot: Slot::Reward, policy: policy("all:3"), round: None });
+    cluster.round(&[]);
+    assert_eq!(cluster.shadow.policies().collect::<Vec<_>>(), [policy("all:3"), policy("strikes")]);
 }
 
 #[test]
@@ -331,7 +365,7 @@ fn a_member_asks_to_return_when_only_its_simulated_suspension_is_due() {
         [(Standing::Good, 0, true), (Standing::Suspended, 9, true), (Standing::Suspended, 2, false)]
     {
         let mut report = world.settlement(&SimulatedRound::default()).report;
-        with(Standing::Suspended, 2).complete_report(&mut report, &with(standing, until));
+        with(Standing::Suspended, 2).add_return_requests(&mut report, &with(standing, until));
         assert_eq!(report.return_requests.get(position), asks, "{standing} until {until}");
     }
 }

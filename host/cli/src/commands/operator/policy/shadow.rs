@@ -115,8 +115,8 @@ pub fn shadow_text(slot: Slot, shadow: Option<&ShadowView>) -> String {
         let message = field(&fault.message);
         text.push_str(&format!("last fault of the shadow, in round {round}: {kind}: {message}\n"));
     }
-    if let Some(round) = shadow.returned {
-        text.push_str(&format!("the shadow failed too often; the comparison ends with round {round}\n"));
+    if let Some(stop) = &shadow.stopped {
+        text.push_str(&format!("the comparison ends with round {}: {}\n", stop.round, field(&stop.message)));
     }
     if shadow.late {
         text.push_str("the first rounds of the shadow are missing: this super's history does not go back that far\n");
@@ -230,6 +230,10 @@ mod tests {
         shadow["members"][0]["unseen_rounds"] = json!(40);
         let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
         assert!(text.contains("8a88e3dd follower-1 was banned and so not pinged in 40 of these rounds"), "{text}");
+
+        shadow["stopped"] = json!({ "round": 12, "reason": "time_limit", "message": "the time is over" });
+        let text = shadow_text(Slot::Ban, Some(&decode(&shadow).unwrap()));
+        assert!(text.contains("\nthe comparison ends with round 12: the time is over\n"), "{text}");
 
         shadow["members"] = json!([]);
         shadow["waits"] = json!(true);

@@ -345,9 +345,9 @@ fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_give
         return "the component is valid; there are no past rounds of the active policy to compare yet\n".into();
     };
 
-    // A run also ends early if its policy fails too often, and then more rounds would show no more.
+    // A run that has stopped early gives its own reason.
     let text = shadow_text(slot, Some(differences));
-    if is_period_given || differences.rounds >= FEW_ROUNDS || differences.returned.is_some() {
+    if is_period_given || differences.rounds >= FEW_ROUNDS || differences.stopped.is_some() {
         return text;
     }
     text + &sentences(
