@@ -63,6 +63,7 @@ fn console_shows_and_changes_a_running_demo() {
     every_screen_fits_a_phone(&mut tab, &api);
     nodes_are_found_by_keyboard(&mut tab, &api);
     policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
+    gaps_of_a_comparison_are_explained(&mut tab);
     setting_is_changed(&mut tab, &api);
     checks::a_broken_service_is_shown_everywhere(&mut tab, &api, &mut demo);
     checks::endpoint_is_approved_and_withdrawn(&mut tab, &api, &mut demo);
@@ -175,6 +176,29 @@ fn policy_is_changed(tab: &mut Tab, api: &str, data_dir: &Path) {
     wait_for_points(api, 10);
     tab.open(api, "supers");
     tab.see("th", "Lag");
+}
+
+fn gaps_of_a_comparison_are_explained(tab: &mut Tab) {
+    let script = "Promise.all([import('./console/vendor/preact.js'), import('./console/parts/differences.js')])
+        .then(([{ html, render }, { Differences }]) => [9, 0].map(rounds => {
+            const member = { node: 'ab', standing: 'banned', shadow_standing: 'good', points: 0, shadow_points: 0 };
+            const report = { rounds, members_otherwise: 1, members: [{ ...member, unseen_rounds: 4 }],
+                active: { banned: 1 }, shadow: { banned: 0 }, stopped: { round: 12, message: 'the time is over' } };
+            const box = document.createElement('div');
+            render(html`<${Differences} report=${report} showNode=${({ node }) => node} />`, box);
+            const text = box.textContent;
+            render(null, box);
+            return text;
+        }))";
+    let texts = tab.0.evaluate(script).unwrap();
+    let [with_rounds, without_rounds] = [0, 1].map(|at: usize| texts[at].as_str().unwrap());
+
+    for expected in ["Unknown in 4 rounds: the node was banned, and so not pinged", "might give more points and bans"] {
+        assert!(with_rounds.contains(expected), "{with_rounds}");
+    }
+    for text in [with_rounds, without_rounds] {
+        assert!(text.contains("The comparison ends with round 12") && text.contains("The time is over"), "{text}");
+    }
 }
 
 fn setting_is_changed(tab: &mut Tab, api: &str) {

@@ -21,10 +21,22 @@ function worst({ worst }, side) {
   return html`<p class="muted">Was ${worst.standing} in round ${worst.round}${worst.reason && `: ${worst.reason}`}</p>`;
 }
 
+// Nobody pings a banned node, so a milder policy has nothing to judge and to pay.
+function unknown({ unseen_rounds }) {
+  if (!unseen_rounds) return null;
+  return html`<p class="muted">Unknown in ${count(unseen_rounds, "round")}: the node was banned, and so not pinged.</p>`;
+}
+
+const stopNotice = (stopped) =>
+  stopped &&
+  html`<${Notice} tone="warn" title="The comparison ends with round ${stopped.round}" hint=${stopped.message} />`;
+
 export function Differences({ report, showNode = nodeName }) {
   const [limit, setLimit] = useState(FIRST_MEMBERS);
-  if (report?.waits) return empty("The simulation waits until this super has compiled the policy.");
-  if (!report?.rounds) return empty("No round has been compared yet.");
+  if (report?.waits) {
+    return empty(`The simulation waits after round ${report.round} until this super has compiled the policy.`);
+  }
+  if (!report?.rounds) return stopNotice(report?.stopped) || empty("No round has been compared yet.");
   const { members, fault } = report;
   const sums = {
     Total: (sum) => SUMS[sum],
@@ -35,16 +47,14 @@ export function Differences({ report, showNode = nodeName }) {
     Node: showNode,
     Real: (member) => html`${badge(member.standing)} ${count(member.points, "point")} ${worst(member, "baseline")}`,
     "With this policy": (member) => html`${badge(member.shadow_standing)} ${count(member.shadow_points, "point")}
+      ${unknown(member)}
       ${worst(member, "candidate") || html`<p class="muted">${member.shadow_reason}</p>`}`,
   };
   const affected = report.members_otherwise ? count(report.members_otherwise, "node") : "no node";
   return html`
     <strong>In ${count(report.rounds, "round")}, this policy would have treated ${affected} differently.</strong>
-    ${
-      fault &&
-      html`<${Notice} tone="bad" title="It failed in round ${fault.round}: ${fault.kind}" quote=${fault.message}
-      hint=${report.returned && `It failed too often, so the comparison ends with round ${report.returned}.`} />`
-    }
+    ${stopNotice(report.stopped)}
+    ${fault && html`<${Notice} tone="bad" title="It failed in round ${fault.round}: ${fault.kind}" quote=${fault.message} />`}
     ${report.late && html`<p class="muted">This super missed the first rounds of the simulation.</p>`}
     <${Table} rows=${members.slice(0, limit)} columns=${columns} />
     ${
@@ -53,5 +63,9 @@ export function Differences({ report, showNode = nodeName }) {
       Show ${count(members.length, "node")}
     </button>`
     }
-    <${Table} rows=${Object.keys(SUMS).filter((sum) => report.active[sum] || report.shadow[sum])} columns=${sums} />`;
+    <${Table} rows=${Object.keys(SUMS).filter((sum) => report.active[sum] || report.shadow[sum])} columns=${sums} />
+    ${
+      members.some((member) => member.unseen_rounds) &&
+      html`<p class="muted">Banned nodes were not pinged, so this policy might give more points and bans than these totals.</p>`
+    }`;
 }
