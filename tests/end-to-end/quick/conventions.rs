@@ -64,6 +64,7 @@ fn sample(leaf: &Leaf, argument: &Arg) -> String {
             (_, "new_key") => "new.key",
             (_, "key" | "owner_key" | "owner") => "signer.key",
             ("compensate", _) => "lines.csv",
+            ("policy apply", _) => "policies.toml",
             ("nodes sync", _) => "list.txt",
             ("submit" | "sign", _) => "request.json",
             ("cluster backup", _) | (_, "out") => "written",
@@ -168,6 +169,7 @@ fn write_inputs(folder: &Path) {
     let write = |name: &str, text: &str| std::fs::write(folder.join(name), text).unwrap();
     write("note.txt", "a note");
     write("pingward.toml", "");
+    write("policies.toml", "[policy.ban]\nconfig = { ban = 40 }\n");
     write("super.toml", "[node]\nrole = 'super'\n[cluster]\nsupers = []\n");
     write("list.txt", "https://mirror.example.org/\n");
     write("lines.csv", &format!("node,points,round,reason\n{KEY},10,1,outage\n"));

@@ -10,6 +10,7 @@
 )]
 
 mod advice;
+mod apply;
 mod approvals;
 mod backtest;
 mod backup;

@@ -77,7 +77,7 @@ fn a_patch_cancels_a_scheduled_change_only_after_a_confirmation() {
     site.run_ok(&patch(r#"{"ban_rounds":600}"#));
 
     let (code, error) = run_err(&site.folder, &patch(r#"{"ban":40}"#));
-    assert!(code == 2 && error.contains("Cancel the change that is scheduled"), "{error}");
+    assert!(code == 2 && error.contains("despite the warning?"), "{error}");
     assert_eq!(slot(&site)["scheduled"]["policy"]["config"], json!({ "ban": 9, "ban_rounds": 600 }));
 
     site.run_ok(&[&patch(r#"{"ban":40}"#)[..], &["--yes"]].concat());

@@ -5,7 +5,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cluster::kit::{repository, repository_file, run, run_err, run_ok};
+use cluster::kit::{
+    get, repository, repository_file, run, run_err, run_ok, start_demo, start_followers, start_super, wait_for_round,
+};
 
 const PROJECTS: [(&str, &str); 4] =
     [("ban", "my-ban-rule"), ("reward", "my-reward-rule"), ("signing", "my-signing-rule"), ("check", "my-check")];
@@ -283,4 +285,45 @@ mod long {
             assert!(code == 1 && stderr.contains("componentize-qjs failed: ") && stderr.contains(place), "{stderr}");
         }
     }
+}
+
+#[test]
+fn apply_builds_a_project_and_stops_at_a_failing_case() {
+    if !has_target("wasm32-unknown-unknown") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 1);
+    let reward = |api: &str| get(api, "/v1/policies")["slots"]["reward"].take();
+
+    run_ok(folder.path(), &["policy", "new", "applied-pay", "--slot", "reward"]);
+    let project = folder.path().join("applied-pay");
+    fs::create_dir(project.join(".cargo")).unwrap();
+    let shared_target = format!("build.target-dir = '{}'", env!("CARGO_TARGET_TMPDIR"));
+    fs::write(project.join(".cargo/config.toml"), shared_target).unwrap();
+    let file = "[policy.reward]\ncomponent = 'applied-pay'\nconfig = { points = 7 }\n";
+    fs::write(folder.path().join("policies.toml"), file).unwrap();
+
+    let apply = ["policy", "apply", "../policies.toml", "--yes"];
+    let printed = site.run_ok(&apply);
+    assert!(printed.contains("built, 1 case passes") && printed.contains("active from round"), "{printed}");
+    let active = reward(&site.api)["active"]["digest"].take();
+
+    let source = fs::read_to_string(project.join("src/lib.rs")).unwrap();
+    fs::write(project.join("src/lib.rs"), source.replace("self.points * 2", "self.points * 50")).unwrap();
+    let (code, error) = run_err(&site.folder, &apply);
+    assert!(code == 1 && error.contains("not as expected: 1 of 1 case"), "{error}");
+    let after = reward(&site.api);
+    assert!(after["active"]["digest"] == active && after["scheduled"].is_null(), "{after}");
+    assert_eq!(after["staged"].as_array().unwrap().len(), 0);
+
+    fs::write(project.join("src/lib.rs"), source).unwrap();
+    let printed = site.run_ok(&apply);
+    assert!(printed.contains("built, 1 case passes; unchanged"), "{printed}");
+
+    let (_demo, api) = start_demo(folder.path(), "--policies policies.toml --followers 1 --flaky 0 --validators 0");
+    wait_for_round(&api, 1);
+    assert_eq!(reward(&api)["active"]["digest"], active);
+    assert!(!project.join("applied-pay.wasm").exists());
 }

@@ -1,7 +1,7 @@
 //! Runs every command of the manual, against the cluster of `first-cluster.md`. [`tour`] does so for the README.
 //!
 //! The test reads the fenced blocks of the pages. One shell runs the lines of all `sh` blocks, and `pingward run` lines
-//! run in the background. The settings of `toml` blocks are written to the super's config, and `python` blocks run as
+//! run in the background. The settings of `toml` blocks are written to the super's config or to `policies.toml`, and `python` blocks run as
 //! programs. An `output` block must match what the command before it has printed. A command must succeed, unless that
 //! block shows an error.
 //!
@@ -236,9 +236,6 @@ fn check_output(line: &str, printed: &str) {
         _ if line.starts_with("pingward policy stage ban") && line.contains("--dry-run") => {
             &["nothing was staged", "rounds", "shadow"]
         }
-        _ if line.starts_with("pingward policy stage ban --policy-config") => {
-            &["ban: 5 → 40 (5 s → 40 s)", "decides the ban slot from round"]
-        }
         _ if line.starts_with("pingward policy stage ban") => &["my-ban-rule"],
         _ if line.starts_with("pingward policy backtest") => &["baseline", "newly "],
         _ if line.starts_with("pingward policy status") => &["ready", "my-ban-rule"],
@@ -300,6 +297,10 @@ fn all_commands_in_the_docs_work() {
     while let Some(block) = blocks.next() {
         match block.language.as_str() {
             "sh" => {}
+            "toml" if block.lines[0] == "# policies.toml" => {
+                std::fs::write(lab.join("policies.toml"), block.lines.join("\n")).unwrap();
+                continue;
+            }
             "toml" if !block.lines[0].starts_with("[policy.") => {
                 // These are settings of a follower, whose service does not exist here.
                 shell.run_ok("cp follower-1/node.toml follower-1/example.toml");
@@ -371,7 +372,8 @@ fn all_commands_in_the_docs_work() {
             prepare_for(shell, line);
             let (code, printed) =
                 if line.starts_with("pingward demo") { run_demo(shell, line) } else { shell.run_and_agree(line) };
-            if line.starts_with("pingward policy build") && printed.contains("rustup target add") {
+            let builds = line.starts_with("pingward policy build") || line.starts_with("pingward policy apply");
+            if builds && printed.contains("rustup target add") {
                 has_wasm_target = false;
                 skipped.push(line.to_string());
                 continue;

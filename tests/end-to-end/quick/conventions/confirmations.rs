@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::{assert_none, errors, leaves, process};
 
 /// A line for each question. `@invitation` and `@request` stand for the content of the files with these names.
-const LINES: [&str; 28] = [
+const LINES: [&str; 29] = [
     "approve @request --key approver.key",
     "bans add f-1 f-2 --for 1h --reason test",
     "bans lift --list mirrors --reason test",
@@ -36,6 +36,7 @@ const LINES: [&str; 28] = [
     "payout close second --after first",
     "payout return first --reason test",
     "policy activate work-share",
+    "policy apply policies.toml",
     "policy rollback reward",
     "policy stage reward builtin:work-share --activate",
     "retire --key ../f-1/node.key",
@@ -106,6 +107,7 @@ fn prepare_policies(site: &Site) {
         });
     }
     wait_until_paid_again(&site.api, "f-1");
+    write(site, "policies.toml", "[policy.reward]\nconfig = { points_per_round = 12 }\n");
 }
 
 /// Gives `f-2` an owner, and adds a listed node, an operator and an invitation.

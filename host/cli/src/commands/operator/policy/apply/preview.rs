@@ -122,7 +122,8 @@ fn rounds_text(run: &ShadowView) -> String {
     if effects.is_empty() {
         effects.push("no decision differs".into());
     }
-    effects.extend(run.returned.map(|round| format!("it failed too often, so the trial ends with round {round}")));
+    effects
+        .extend(run.stopped.as_ref().map(|stop| format!("stopped at round {}: {}", stop.round, field(&stop.message))));
     format!("in {}: {}", pluralize(&run.rounds, "past round", "past rounds"), effects.join(", "))
 }
 

@@ -1,0 +1,223 @@
+//! `policy apply` takes a file of policies to a cluster.
+
+use std::fs;
+
+use cluster::kit::{
+    Site, get, repository_file, run_with_leader, seal_record, slot_of_round, start_demo, start_followers, start_group,
+    start_super, until, wait_for_round, wait_for_rounds, wait_until_paid_again,
+};
+use serde_json::{Value, json};
+
+const REWARD: &str = "[policy.reward]\nconfig = { points_per_round = 12 }\n";
+const BAN: &str = "[policy.ban]\ncomponent = 'builtin:ban-strikes'\nconfig = { ban = 40 }\n";
+
+/// Applies a file in the super's folder. Returns the exit code and all output.
+fn apply(site: &Site, file: &str, options: &[&str]) -> (i32, String) {
+    fs::write(site.folder.join("policies.toml"), file).unwrap();
+    let done = run_with_leader(&site.folder, &[&["policy", "apply", "policies.toml"], options].concat());
+    (done.status.code().unwrap(), String::from_utf8([done.stdout, done.stderr].concat()).unwrap())
+}
+
+#[track_caller]
+fn assert_result((code, text): (i32, String), expected_code: i32, phrases: &[&str]) {
+    assert_eq!(code, expected_code, "{text}");
+    for phrase in phrases {
+        assert!(text.contains(phrase), "{phrase}: {text}");
+    }
+}
+
+fn slot(site: &Site, name: &str) -> Value {
+    get(&site.api, "/v1/policies")["slots"][name].take()
+}
+
+/// The stagings and activations in the change log.
+fn steps(site: &Site) -> Vec<Value> {
+    let changes = get(&site.api, "/v1/changes?topic=policies")["changes"].take();
+    let is_step = |change: &&Value| change["kind"] == "staged" || change["kind"] == "activation";
+    changes.as_array().unwrap().iter().filter(is_step).map(|change| json!([change["kind"], change["to"]])).collect()
+}
+
+/// Writes a build of `ban-strikes` with a `revision`. As with an interpreter, each `build` gives another component.
+fn write_build(site: &Site, revision: &str, build: &str) {
+    let mut bytes = fs::read(repository_file("host/config/assets/policies/ban-strikes.wasm")).unwrap();
+    for (name, text) in [("revision", revision), ("build", build)] {
+        bytes.extend([0, (1 + name.len() + text.len()) as u8, name.len() as u8]);
+        bytes.extend(name.bytes().chain(text.bytes()));
+    }
+    fs::write(site.folder.join("rule.wasm"), bytes).unwrap();
+}
+
+#[test]
+fn a_token_changes_two_slots_of_three_supers_in_one_round_and_only_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let (sites, _running) = start_group(folder.path(), "");
+    let site = &sites[0];
+    let _followers = start_followers(site, folder.path(), 1);
+    let signing = slot(site, "signing")["active"]["digest"].take();
+
+    // The machine of the job has only the file and the token.
+    let job = Site::new(folder.path(), "job");
+    fs::write(job.folder.join("ci.token"), site.run_ok(&["operators", "add", "ci", "--role", "admin"])).unwrap();
+    let file = format!("{REWARD}{BAN}");
+    let run = |options: &[&str]| {
+        apply(&job, &file, &[&["--api", sites[1].api.as_str(), "--token-file", "ci.token"], options].concat())
+    };
+
+    assert_result(run(&["--check"]), 1, &["the cluster differs from the file in: reward, ban"]);
+    let (code, text) = run(&["--yes", "--json"]);
+    assert_eq!(code, 0, "{text}");
+    let answer: Value = serde_json::Deserializer::from_str(&text).into_iter().next().unwrap().unwrap();
+    let round = answer["round"].as_u64().unwrap();
+
+    let changed = [("reward", &answer["slots"][0]["digest"]), ("ban", &answer["slots"][1]["digest"])];
+    for (name, digest) in changed {
+        assert_eq!(&slot(&sites[1], name)["active"]["digest"], digest, "the command ends when the policy decides");
+    }
+    for other in &sites {
+        wait_for_round(&other.api, round);
+        for (name, digest) in changed {
+            assert_ne!(&slot_of_round(&other.api, round - 1, name)["policy"], digest);
+            assert_eq!(&slot_of_round(&other.api, round, name)["policy"], digest);
+        }
+    }
+    assert_eq!(slot(site, "ban")["active"]["config"], json!({ "ban": 40 }), "a section is the whole policy");
+    assert_eq!(slot(site, "signing")["active"]["digest"], signing);
+
+    let before = steps(site);
+    assert_result(run(&[]), 0, &["reward   unchanged", "signing  not in the file", "nothing was changed"]);
+    assert_result(run(&["--check"]), 0, &["ban      unchanged"]);
+    assert_eq!(steps(site), before);
+}
+
+#[test]
+fn a_dry_run_a_missing_answer_and_one_bad_section_change_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let followers = start_followers(&site, folder.path(), 1);
+    let validator = Site::of_validator(folder.path(), "validator-1", &site);
+    let _validator = validator.start();
+    site.add_validator(&validator);
+    seal_record(&followers[0].0, "no JSON");
+    wait_for_rounds(&site.api, 2);
+    wait_until_paid_again(&site.api, "f-1");
+    let before = steps(&site);
+
+    let others = "[policy.signing]\nconfig = { json = true }\n[policy.check]\ncomponent = 'builtin:check-http'\n";
+    let lines = [
+        "points_per_round: 10 → 12; in ",
+        " past rounds: points ",
+        "ban: 5 → 40",
+        "1 newly refused",
+        "a check cannot be tried on the past",
+        "nothing was changed",
+    ];
+    assert_result(apply(&site, &format!("{REWARD}{BAN}{others}"), &["--dry-run"]), 0, &lines);
+
+    assert_result(apply(&site, REWARD, &[]), 2, &["no terminal", "Apply the file"]);
+    let unpaid = "[policy.reward]\ncomponent = 'builtin:work-share'\n";
+    assert_result(apply(&site, unpaid, &[]), 2, &["warning: reward: ", "would pay nobody", "despite the warning?"]);
+
+    let misspelt = format!("{REWARD}[policy.ban]\nconfig = {{ bann = 40 }}\n");
+    assert_result(apply(&site, &misspelt, &["--yes"]), 1, &["[policy.ban]", "bann"]);
+
+    let own_config = format!("{}[policy.reward]\nconfig = {{ points_per_round = 10 }}\n", site.config());
+    assert_result(apply(&site, &own_config, &["--check"]), 0, &["reward   unchanged"]);
+    assert_eq!(steps(&site), before);
+}
+
+#[test]
+fn with_a_notice_period_the_command_ends_when_all_changes_are_scheduled() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "[guardrails]\nnotice_rounds = 100000\n");
+    wait_for_round(&site.api, 1);
+
+    // Alone, the first check would need no notice.
+    let file = format!("{REWARD}[policy.check]\ncomponent = 'builtin:check-http'\n");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["after the notice period: reward, check"]);
+    let round = slot(&site, "reward")["scheduled"]["round"].as_u64().unwrap();
+    assert!(round > 100_000 && slot(&site, "check")["scheduled"]["round"] == round);
+
+    let before = steps(&site);
+    let scheduled = format!("already scheduled for round {round}");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &[&scheduled, "nothing was changed"]);
+    assert_result(apply(&site, &file, &["--check"]), 0, &[&scheduled]);
+    assert_eq!(steps(&site), before);
+
+    // The reverted file equals the active policy, but not the scheduled one.
+    let reverted = REWARD.replace("12", "10");
+    assert_result(apply(&site, &reverted, &["--check"]), 1, &["reward   differs"]);
+    assert_result(apply(&site, &reverted, &[]), 2, &["warning: reward: ", "despite the warning?"]);
+    assert_result(apply(&site, &reverted, &["--yes"]), 0, &[]);
+    assert_result(apply(&site, &reverted, &["--check"]), 0, &["reward   unchanged"]);
+}
+
+#[test]
+fn approvers_sign_one_build_and_labels_keep_later_builds_from_changing_anything() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    let operate = |line: &str| site.run_ok(&line.split(' ').collect::<Vec<_>>());
+    let alice = operate("key new alice.key");
+    operate(&format!("policy approvers set --threshold 1 alice={} --key alice.key", alice.trim()));
+
+    let file = format!("{REWARD}{}", BAN.replace("builtin:ban-strikes", "rule.wasm"));
+    let requested = |build: &str| {
+        write_build(&site, "first", build);
+        let (code, text) = apply(&site, &file, &["--yes"]);
+        assert!(code == 1 && text.contains("not_approved"), "{text}");
+        let commands = text.lines().filter_map(|line| line.trim().strip_prefix("approvers run: pingward "));
+        commands.map(|command| command.replace("FILE", "alice.key")).collect::<Vec<_>>()
+    };
+
+    let commands = requested("a");
+    assert_eq!(commands.len(), 2, "{commands:?}");
+    operate(&commands[0]);
+    assert_eq!(requested("b"), commands[1..], "the approvers are asked for the same build again");
+    let reward = slot(&site, "reward");
+    assert!(reward["scheduled"].is_null() && reward["active"]["config"]["points_per_round"] == 10, "{reward}");
+
+    operate(&commands[1]);
+    write_build(&site, "first", "c");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["by its label `revision`", "active from round"]);
+    assert!(commands[1].contains(slot(&site, "ban")["active"]["digest"].as_str().unwrap()));
+
+    assert_result(apply(&site, &file, &[]), 0, &["ban      unchanged", "by its label `revision`"]);
+    assert_result(apply(&site, BAN, &[]), 0, &["ban      unchanged", "by its name"]);
+    assert_result(apply(&site, &BAN.replace("40", "41"), &["--check"]), 1, &["ban      differs"]);
+    write_build(&site, "second", "c");
+    assert_result(apply(&site, &file, &["--check"]), 1, &["ban      differs"]);
+}
+
+#[test]
+fn a_policy_that_was_replaced_after_faults_returns_only_by_hand() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 1);
+
+    // These are more points than the guardrails allow, which is a fault.
+    site.run_ok(&["policy", "stage", "reward", "--policy-config", "points_per_round = 5000", "--activate", "--yes"]);
+    let digest = until("the automatic rollback", || {
+        let reward = slot(&site, "reward");
+        let failure = reward["failures"].as_array()?.iter().find(|failure| failure["replaced"] == true)?;
+        reward["scheduled"].is_null().then(|| failure["digest"].as_str().unwrap().to_owned())
+    });
+
+    let before = steps(&site);
+    let file = format!("{}{BAN}", REWARD.replace("12", "5000"));
+    let hint = format!("`pingward policy activate {digest}`");
+    assert_result(apply(&site, &file, &["--yes"]), 1, &["was replaced automatically", &hint]);
+    assert_eq!(steps(&site), before);
+    site.run_ok(&["policy", "activate", &digest, "--yes"]);
+}
+
+#[test]
+fn the_demo_runs_the_same_file() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("policies.toml"), REWARD).unwrap();
+    let (_demo, api) = start_demo(folder.path(), "--policies policies.toml --followers 1 --flaky 0 --validators 0");
+    wait_for_round(&api, 1);
+
+    let slots = get(&api, "/v1/policies")["slots"].take();
+    assert_eq!(slots["reward"]["active"]["config"], json!({ "points_per_round": 12 }));
+    assert_eq!(slots["ban"]["active"]["config"]["ban_rounds"], 5, "an omitted slot keeps the demo's policy");
+}
