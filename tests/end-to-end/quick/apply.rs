@@ -165,8 +165,8 @@ fn approvers_sign_one_build_and_labels_keep_later_builds_from_changing_anything(
         write_build(&site, "first", build);
         let (code, text) = apply(&site, &file, &["--yes"]);
         assert!(code == 1 && text.contains("not_approved"), "{text}");
-        let commands = text.lines().filter_map(|line| line.trim().strip_prefix("approvers run: pingward "));
-        commands.map(|command| command.replace("FILE", "alice.key")).collect::<Vec<_>>()
+        let commands = text.split('`').filter(|part| part.starts_with("pingward policy approve "));
+        commands.map(|command| command.replace("pingward ", "").replace("FILE", "alice.key")).collect::<Vec<_>>()
     };
 
     let commands = requested("a");

@@ -183,15 +183,15 @@ fn require_approvals(staged: &[StagedPolicy]) -> Result<(), Failure> {
     for StagedPolicy { slot, view } in staged {
         let Some(approvals) = view.approvals.as_ref().filter(|approvals| !approvals.approved) else { continue };
         let command = approve_command(slot.name(), &view.digest);
-        lines.push_str(&format!("\n  {slot}: {}\n    approvers run: {command}", signers_text(approvals)));
+        lines.push_str(&format!("\n    {slot}: {}; approvers run `{command}`", signers_text(approvals)));
         unapproved.push(json!({ "slot": slot.name(), "digest": view.digest }));
     }
 
     if unapproved.is_empty() {
         return Ok(());
     }
-    let message = format!("nothing was scheduled, because approvals are missing:{lines}");
-    let hint = "the policies stay staged; repeat this command when the approvers have signed";
+    let message = "nothing was scheduled, because approvals are missing";
+    let hint = format!("the policies stay staged; repeat this command when the approvers have signed:{lines}");
     Err(Failure::new(message, hint).with_code(Code::NotApproved).with("unapproved", unapproved))
 }
 
