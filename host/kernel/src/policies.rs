@@ -51,6 +51,7 @@ pub mod change;
 pub mod columns;
 mod failure;
 pub mod interface;
+mod joint;
 pub mod memory;
 mod rollback;
 pub mod stage;
@@ -304,6 +305,18 @@ impl State {
         self.policies.get(&policy?).map(PolicyRow::schema)
     }
 
+    /// Whether a new cluster still lacks the policy with which this slot decides its first round.
+    pub fn lacks_first_policy(&self, slot: Slot) -> bool {
+        self.meta.settled == RoundId(0) && self.slot(slot).row.active.is_none()
+    }
+
+    /// A copy for the rehearsal of a policy that need not be staged. It has only the policy's own slot.
+    pub fn with_candidate(&self, policy: Digest, row: &PolicyRow) -> Self {
+        let mut copy = self.copy_for(row.slot);
+        copy.policies.entry(policy).or_insert_with(|| row.clone());
+        copy
+    }
+
     /// The earliest round from which an activation can apply.
     fn earliest_activation(&self, slot: Slot, emergency: bool) -> Result<RoundId, Rejection> {
         let settings = &self.meta.settings;
@@ -311,6 +324,12 @@ impl State {
             let what =
                 "emergency: the setting guardrails.notice_always allows none; leave it out, or change the setting";
             return Err(Rejection::Malformed { what: what.into() });
+        }
+
+        // The founder's policies must decide the first round. They need no notice, because no settlement with another
+        // policy can be in flight before the first round is settled.
+        if self.lacks_first_policy(slot) {
+            return Ok(self.meta.settled.next());
         }
 
         // An empty slot needs no notice period: no active policy is replaced.
@@ -337,33 +356,15 @@ impl State {
         Ok(())
     }
 
-    pub(crate) fn activate(
-        &mut self,
-        Activation { slot, policy, round, emergency }: Activation,
-        by: AuthMethod,
-        effects: &mut Effects,
-    ) -> Result<Reply, Rejection> {
+    /// The first round that a policy would decide after this activation, or why the activation is rejected.
+    fn first_round(&self, Activation { slot, policy, round, emergency }: Activation) -> Result<RoundId, Rejection> {
         self.check_ready(slot, policy)?;
-
-        // The founder's policies must decide the first round. They need no notice, because no settlement with another
-        // policy can be in flight before the first round is settled.
-        let next = self.meta.settled.next();
-        let is_initial = next == RoundId(1) && self.slot(slot).row.active.is_none();
         let earliest = self.earliest_activation(slot, emergency)?;
-        let earliest = if is_initial { next } else { earliest };
 
         // A repeated request must not start the notice period again.
-        let is_repeated = |s: &ScheduledActivation| {
-            let has_round = match round {
-                Some(round) => round == s.round,
-                None => s.round <= earliest,
-            };
-            self.has(Feature::IdempotentOperations) && s.policy == Some(policy) && !s.is_rollback && has_round
-        };
-        let memory_empty = self.memory_empty(slot, policy, Switch::Activation);
-        let strikes_reset = self.strikes_reset(slot, policy, Switch::Activation);
-        if let Some(first) = self.slot(slot).row.scheduled.filter(is_repeated) {
-            return Ok(Reply::From { round: first.round, memory_empty, strikes_reset });
+        let has_round = |first: &RoundId| round.map_or(*first <= earliest, |round| round == *first);
+        if let Some(first) = self.announced_round(slot, policy).filter(has_round) {
+            return Ok(first);
         }
 
         let round = round.unwrap_or(earliest);
@@ -375,6 +376,29 @@ impl State {
             let what = alloc::format!("round: the automatic rollback to {} takes effect earlier", name_of(back.policy));
             return Err(Rejection::OutOfBounds { what, min: earliest.0, max: back.round.0 });
         }
+        Ok(round)
+    }
+
+    /// The round for which an earlier request has scheduled the policy; `None` also where a repeat counts as new.
+    fn announced_round(&self, slot: Slot, policy: Digest) -> Option<RoundId> {
+        let scheduled = self.slot(slot).row.scheduled.filter(|s| s.policy == Some(policy) && !s.is_rollback);
+        scheduled.filter(|_| self.has(Feature::IdempotentOperations)).map(|scheduled| scheduled.round)
+    }
+
+    pub(crate) fn activate(
+        &mut self,
+        activation: Activation,
+        by: AuthMethod,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
+        let Activation { slot, policy, emergency, .. } = activation;
+        let round = self.first_round(activation)?;
+        let memory_empty = self.memory_empty(slot, policy, Switch::Activation);
+        let strikes_reset = self.strikes_reset(slot, policy, Switch::Activation);
+        let reply = Reply::From { round, memory_empty, strikes_reset };
+        if self.announced_round(slot, policy) == Some(round) {
+            return Ok(reply);
+        }
 
         self.schedule(
             slot,
@@ -382,11 +406,11 @@ impl State {
             Some(by),
             effects,
         );
-        if is_initial {
+        if self.lacks_first_policy(slot) {
             // This does nothing if the operator asked for a later round.
-            self.activate_scheduled(slot, next, effects);
+            self.activate_scheduled(slot, self.meta.settled.next(), effects);
         }
-        Ok(Reply::From { round, memory_empty, strikes_reset })
+        Ok(reply)
     }
 
     /// The line of the change log for a scheduled activation that is cancelled. `to` decides instead.

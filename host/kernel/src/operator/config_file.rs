@@ -326,7 +326,7 @@ impl State {
             return Ok(());
         }
 
-        for (key, value) in decided_keys(&operate.operation) {
+        for (key, value) in decided_keys(self, &operate.operation) {
             if self.file_history(&key).is_some() && !self.is_pending_edit(&key, &value) {
                 let what = alloc::format!("the edit of {key}: it has applied, or a later decision has replaced it");
                 return Err(Rejection::Malformed { what });
@@ -337,7 +337,7 @@ impl State {
 
     /// Ends the edits that an accepted operation has applied or replaced.
     pub(crate) fn end_file_edits(&mut self, operate: &Operate) {
-        for (key, _) in decided_keys(&operate.operation) {
+        for (key, _) in decided_keys(self, &operate.operation) {
             let cluster = self.in_cluster(&key);
             let Some(history) = self.file_history_mut(&key) else { continue };
             if operate.by != AuthMethod::File {
@@ -380,7 +380,7 @@ impl State {
 }
 
 /// The keys that an operation decides, each with the value that it names.
-fn decided_keys(operation: &Operation) -> Vec<(FileKey, FileValue)> {
+fn decided_keys(state: &State, operation: &Operation) -> Vec<(FileKey, FileValue)> {
     if let Operation::ChangeSettings(changes) = operation {
         let key = |change: &SettingChange| FileKey::Setting(Settings::full_name(&change.key).into());
         changes.iter().map(|change| (key(change), FileValue::Setting(change.value.clone()))).collect()
@@ -388,6 +388,10 @@ fn decided_keys(operation: &Operation) -> Vec<(FileKey, FileValue)> {
         operation
     {
         Vec::from([(FileKey::Policy(*slot), FileValue::Policy(*policy))])
+    } else if let Operation::ActivateAll { policies, .. } = operation {
+        let key =
+            |policy: &Digest| Some((FileKey::Policy(state.policies.get(policy)?.slot), FileValue::Policy(*policy)));
+        policies.iter().filter_map(key).collect()
     } else if let Operation::Rollback(slot) = operation {
         Vec::from([(FileKey::Policy(*slot), FileValue::Absent)])
     } else {

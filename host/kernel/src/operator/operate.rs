@@ -108,6 +108,9 @@ impl State {
             &Operation::EmergencyActivate { slot, policy, round } => {
                 self.activate_by_operator(Activation { slot, policy, round, emergency: true }, decision, effects)
             }
+            Operation::ActivateAll { policies, round, emergency } => {
+                self.activate_all(policies, *round, *emergency, decision, effects)
+            }
             Operation::SetShadow { slot, policy } => self.set_shadow(*slot, *policy, decision, effects),
             Operation::Rollback(slot) => self.roll_back_by_operator(*slot, decision, effects),
             Operation::SetBuiltin { slot, policy } => self.set_builtin(*slot, *policy, decision, effects),
@@ -139,7 +142,7 @@ impl State {
         }
     }
 
-    fn activate_by_operator(
+    pub(crate) fn activate_by_operator(
         &mut self,
         activation: Activation,
         decision: Decision<'_>,

@@ -38,6 +38,8 @@ pub enum Target {
     Settings,
     /// The policies of a slot. All slots share one tag.
     Policies(Slot),
+    /// The policies of several slots.
+    SeveralSlots,
     /// The class of a member.
     Class(NodeId),
     /// The labels of a member. They share the tag of its class.
@@ -99,7 +101,7 @@ impl Operation {
         use RequiredFeature::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
         use Size::{Large, Small};
-        use Target::{Class, Labels, Policies, Settings, Validators};
+        use Target::{Class, Labels, Policies, Settings, SeveralSlots, Validators};
 
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
@@ -133,6 +135,9 @@ impl Operation {
             | Self::SetBuiltin { slot, .. }
             | Self::SetShadow { slot, .. } => {
                 (Admin, Some(Policies(*slot)), Assumed(slot.feature()), Allowed, Kept, Nobody, Small)
+            }
+            Self::ActivateAll { .. } => {
+                (Admin, Some(SeveralSlots), Enforced(Feature::JointActivation), Allowed, Kept, Nobody, Small)
             }
             Self::StoreFilePolicy { slot, .. } => {
                 (Admin, Some(Policies(*slot)), Enforced(slot.feature()), Allowed, Kept, Nobody, Small)
@@ -248,7 +253,12 @@ impl Operation {
         }
     }
 
-    /// The slot whose policies it changes.
+    /// Whether it changes the policies of any slot.
+    pub fn is_about_policies(&self) -> bool {
+        matches!(self.properties().target, Some(Target::Policies(_) | Target::SeveralSlots))
+    }
+
+    /// The slot whose policies it changes; `None` also if it can change several.
     pub fn slot(&self) -> Option<Slot> {
         if let Some(Target::Policies(slot)) = self.properties().target { Some(slot) } else { None }
     }

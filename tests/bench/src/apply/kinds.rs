@@ -246,6 +246,7 @@ fn operations() -> Vec<Kind> {
             let policy = n.stage(&[0])?;
             Operation::EmergencyActivate { slot: Slot::Reward, policy, round: None }
         },
+        ActivateAll: All => Operation::ActivateAll { policies: vec![n.stage(&[0])?], round: None, emergency: false },
         Rollback: All => {
             n.apply_all(&n.candidate().installation(&[0], n.now_ms))?;
             Operation::Rollback(Slot::Reward)

@@ -234,6 +234,20 @@ pub enum Operation {
         #[n(2)]
         round: Option<RoundId>,
     },
+    /// Activates staged policies in several slots from the same round on: all, or none. The counts of its
+    /// [`Reply::From`](crate::Reply::From) are sums over the slots.
+    #[n(180)]
+    ActivateAll {
+        /// At most one for each slot.
+        #[n(0)]
+        policies: Vec<Digest>,
+        /// First round that they decide; `None` = the latest of their earliest rounds.
+        #[n(1)]
+        round: Option<RoundId>,
+        /// Whether it skips the notice period of the settings.
+        #[n(2)]
+        emergency: bool,
+    },
     /// Runs a staged policy beside the active one, without effect.
     #[n(14)]
     SetShadow {

@@ -402,6 +402,8 @@ features! {
     // Release 0.16.0
     /// Safe defaults: a close names the last payout, only chosen policies decide, and `cluster.admission` can be `local`.
     SafeDefaults = 15,
+    /// One operation activates policies in several slots, all or none.
+    JointActivation = 15,
 }
 
 #[cfg(test)]

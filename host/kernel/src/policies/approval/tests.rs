@@ -54,6 +54,8 @@ fn a_policy_decides_only_after_enough_different_approvers_have_signed() {
     (0..2).for_each(|_| drop(world.submit(APPROVAL_TYPE, &[11], &of_policy("all:1")).unwrap()));
     let emergency = Operation::EmergencyActivate { slot: Slot::Reward, policy: policy("all:1"), round: None };
     assert!(lacks_signatures(world.operate("", emergency).reply));
+    let joint = Operation::ActivateAll { policies: Vec::from([policy("all:1")]), round: None, emergency: true };
+    assert!(lacks_signatures(world.operate("", joint).reply));
 
     let expired = signed(&world.state, APPROVAL_TYPE, &[12], &of_policy("all:1")).unwrap();
     world.now_ms += 3_600_000;

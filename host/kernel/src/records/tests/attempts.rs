@@ -88,6 +88,27 @@ fn the_leader_renews_an_attempt_only_if_that_helps() {
 }
 
 #[test]
+fn open_batches_keep_their_policy_after_a_joint_activation() {
+    let mut world = waiting(FeatureLevel::NEWEST, 1, 2);
+    let new = policy("sign-all");
+    world.stage("sign-all", true);
+    world.stage("flat:5", true);
+    let activation = Operation::ActivateAll { policies: [policy("flat:5"), new].into(), round: None, emergency: false };
+    assert!(matches!(world.operate("", activation.clone()).reply, Err(Rejection::ValidatorsNotReady { .. })));
+
+    let readiness = PolicyReadiness { validator: id(&key(1)), policy: new, error: None };
+    world.apply(Command::PolicyReadiness(readiness)).reply.unwrap();
+    world.operate("", activation).reply.unwrap();
+    for _ in 0..3 {
+        world.settle(&SimulatedRound::default());
+    }
+
+    assert_eq!(world.state.slot(Slot::Signing).row.active, Some(new));
+    let of_batches: Vec<_> = world.state.batches.values().map(|batch| batch.policy).collect();
+    assert_eq!(of_batches, [policy("sign"); 2]);
+}
+
+#[test]
 fn a_renewal_keeps_the_policy_and_a_retry_moves_the_whole_backlog_to_the_active_one() {
     let mut world = waiting(FeatureLevel::NEWEST, 1, 12);
     let old = policy("sign");

@@ -56,7 +56,13 @@ impl World {
                 mistake.is_rolled_back = true;
                 self.count("mistakes rolled back");
             }
-            (Operation::Activate { .. } | Operation::LiftPolicy { .. } | Operation::ChangeSettings(_), _) => {}
+            (
+                Operation::Activate { .. }
+                | Operation::ActivateAll { .. }
+                | Operation::LiftPolicy { .. }
+                | Operation::ChangeSettings(_),
+                _,
+            ) => {}
             _ => return,
         }
 
