@@ -61,4 +61,5 @@ mod strikes;
 mod tags;
 mod time;
 mod tls;
+mod verdicts;
 mod web;

@@ -402,8 +402,8 @@ pub fn super_context(name: &str, part: Arc<SuperPart>) -> Context {
 }
 
 pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::Receiver<PingOrder>) -> SuperPart {
-    let (policies, streams) =
-        (PolicyManager::new(group.clone(), node, policy::Engine::new().unwrap()), ConnectedFollowers::default());
+    let policies = PolicyManager::new(group.clone(), Arc::clone(&store), node, policy::Engine::new().unwrap());
+    let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerContext {
         node,
         group: group.clone(),

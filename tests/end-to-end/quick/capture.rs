@@ -4,13 +4,12 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use cluster::kit::ban_policy::{policy_config, set_policy};
+use cluster::kit::ban_policy::{confirm_policy, policy_config};
 use cluster::kit::strikes::kill_until_missed;
 use cluster::kit::{
     Site, get, last_round, repository_file, run, run_err, run_ok, slot_of_round, until, wait_for_move, wait_for_round,
     wait_until_paid,
 };
-use rustix::process::Signal;
 use serde_json::Value;
 
 fn read(folder: &Path, name: &str) -> String {
@@ -157,8 +156,9 @@ fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
         (queue["queue"].as_array().map(Vec::len) == Some(3)).then_some(())
     });
     let misbehave = repository_file("tests/support/misbehave/misbehave.wasm");
-    set_policy(&site, &policy_config(&misbehave, "{ act = \"panic\", memory = 2 }"));
-    process.signal(Signal::HUP);
+    // The edit waits only if the last round had members.
+    wait_until_paid(&site.api, "f-1");
+    confirm_policy(&site, &process, &policy_config(&misbehave, "{ act = \"panic\", memory = 2 }"));
 
     let hint = process
         .wait_for_line("the fault with its hint", |line| line.contains("pingward policy capture --slot ban --round "));

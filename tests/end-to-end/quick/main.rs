@@ -26,6 +26,7 @@ mod damage;
 mod decisions;
 mod demo;
 mod demo_screen;
+mod entrances;
 mod events;
 mod explain;
 mod failed_reads;

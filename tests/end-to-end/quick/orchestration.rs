@@ -73,11 +73,11 @@ fn a_group_forms_itself_and_survives_new_addresses_a_lost_disk_and_a_rolling_res
     }
 
     for site in &sites[..3] {
-        site.add_config("suspect_min = 777\n[policy.reward]\nconfig = { points_per_round = 4321 }\n");
+        site.add_config("suspect_min = 777\n[policy.reward]\nconfig = { points_per_round = 432 }\n");
     }
     let api = &sites[1].api;
     until("the setting", || try_get(api, "/v1/settings").filter(|all| all["settings"]["round.suspect_min"] == 777));
-    let is_active = |all: &Value| all["slots"]["reward"]["active"]["config"].to_string().contains("4321");
+    let is_active = |all: &Value| all["slots"]["reward"]["active"]["config"].to_string().contains("432");
     until("the policy", || try_get(api, "/v1/policies").filter(is_active));
 }
 

@@ -1,7 +1,8 @@
 //! Policies in a running cluster: changes at a round boundary, rejections with a reason, and containment of faults.
 
 use cluster::kit::ban_policy::{
-    active_digest, check_replacements, misbehave, policy_config, policy_of_round, set_policy, swap_policy,
+    active_digest, check_replacements, confirm_policy, misbehave, policy_config, policy_of_round, set_policy,
+    swap_policy,
 };
 use cluster::kit::{
     Site, assert_accounts_balance, find_member, get, last_round, repository_file, request, run_err, run_ok,
@@ -93,7 +94,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     let process = site.start();
     let _followers = start_followers(&site, folder.path(), 8);
     let start = last_round(&site.api);
-    let bad = swap_policy(&site, &process, &policy_config(&misbehave(), "{ act = \"ban\" }"));
+    let bad = confirm_policy(&site, &process, &policy_config(&misbehave(), "{ act = \"ban\" }"));
     // At most five of the eight members may be suspended or banned within 360 rounds (`guardrails.moves_min`). Further
     // exclusions are paused until an operator accepts them.
     until("exclusions to be paused", || {
@@ -121,8 +122,7 @@ fn policy_that_bans_all_members_is_limited_and_can_be_undone() {
     assert!((1..=5).contains(&excluded.len()), "these of 8 were excluded: {excluded:?}");
     site.run_ok(&["policy", "rollback", "ban"]);
     until("the rollback", || (active_digest(&site.api) != bad).then_some(()));
-    let digest = bad.as_str().unwrap().to_string();
-    site.run_ok(&["bans", "lift", "--policy", &digest, "--from", &start.to_string(), "--reason", "a wrong rule"]);
+    site.run_ok(&["bans", "lift", "--policy", &bad, "--from", &start.to_string(), "--reason", "a wrong rule"]);
     until("all members to have a good standing", || (excluded_count() == 0).then_some(()));
     // The operator compensates the members for the missed points.
     let last = last_round(&site.api);

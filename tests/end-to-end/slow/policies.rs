@@ -106,9 +106,8 @@ mod long {
             ("grow", "memory", "memory"),
             ("recurse", "stack", "stack"),
             ("refuse", "refused", "it does not want to"),
-            ("log", "log", "log"),
-            ("length", "length", "memory"),
-            ("huge", "output", "bytes"),
         ]);
+        // The policy fails only in a cluster's first 100 rounds.
+        check_replacements(&[("log", "log", "log"), ("length", "length", "memory"), ("huge", "output", "bytes")]);
     }
 }

@@ -34,7 +34,7 @@ pub async fn propose_operation(
 
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
-    let is_about_policies = operation.slot().is_some();
+    let is_about_policies = operation.is_about_policies();
     let operate = by.decide(operation.clone(), reason, group.now_ms());
 
     // Other requests with the same key wait until this function returns.

@@ -55,6 +55,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Admin: policies::stage::stage),
     route!(Auditor: policies::warnings::warnings),
     route!(Admin: policies::activation::activate),
+    route!(Admin: policies::activation::activate_all),
     route!(Read: policies::shadow::report),
     route!(Admin: policies::shadow::set_shadow),
     route!(Admin: policies::activation::accept_policy),

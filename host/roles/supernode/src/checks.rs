@@ -10,6 +10,7 @@
 //!
 //! Invariant: nothing here makes the main loop wait for a service or for a component.
 
+mod candidate;
 mod changed_files;
 mod driver;
 mod engine;

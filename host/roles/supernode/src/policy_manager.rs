@@ -20,7 +20,8 @@
 //! which drives a change. `compiling` runs on every super, and keeps the policies of the state compiled.
 //!
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
-//! policy fails admission, the active policy stays and the caller gets the findings.
+//! policy fails admission, the active policy stays and the caller gets the findings. Before an activation, `verdict` says
+//! what speaks against the policy.
 
 mod compiling;
 mod config_file;
@@ -29,6 +30,7 @@ mod file_alerts;
 mod pending;
 mod staging;
 mod upload;
+mod verdict;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -42,6 +44,7 @@ use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rej
 use parking_lot::Mutex;
 use policy::{Engine, Environment, Findings, Loader, PreparedPolicy, Purpose};
 pub(crate) use staging::sample_request;
+use store::{Store, StoreError};
 use tokio::task::JoinError;
 
 use crate::group::{Group, GroupError};
@@ -49,6 +52,7 @@ use crate::group::{Group, GroupError};
 pub use config_file::ReloadResult;
 pub use file_alerts::FileAlerts;
 pub use staging::{ProposalResult, Scheduled, Staged};
+pub use verdict::{Assessment, Candidate};
 pub use waiting::{Obstacle, Waiting};
 
 /// Stack size of the thread that runs policies: the guest's stack, the engine's frames, and a reserve.
@@ -63,11 +67,13 @@ pub struct PolicyManager {
 
 struct Inner {
     group: Group,
+    /// The history on which candidates are rehearsed.
+    store: Arc<Store>,
     node: NodeId,
     loader: Loader,
     /// The policies whose compilation has failed. An entry has no effect once `loader` has the policy.
     failures: Mutex<BTreeMap<Digest, compiling::Retry>>,
-    /// Keeps two reloads from mixing their activations. Requests do not take it, and nothing slow happens under it.
+    /// Keeps two reloads from mixing their activations. Requests do not take it, and no large component is compiled under it.
     change_lock: tokio::sync::Mutex<()>,
     /// One upload at a time for small components, and one for large ones, which must not delay an urgent correction.
     small_upload_lock: tokio::sync::Mutex<()>,
@@ -100,6 +106,9 @@ pub enum PolicyError {
     /// The thread that read, checked or compiled a component panicked.
     #[error("compiling ended without a result")]
     Compiler,
+    /// The history for a rehearsal cannot be read.
+    #[error(transparent)]
+    History(#[from] StoreError),
 }
 
 impl From<PolicyError> for Problem {
@@ -107,6 +116,7 @@ impl From<PolicyError> for Problem {
         match error {
             PolicyError::Group(error) => error.into(),
             PolicyError::Rejected { reject, .. } => reject.into(),
+            PolicyError::History(error) => rest::store_failed(error),
             PolicyError::Compiler => {
                 tracing::error!("the thread that checks a policy panicked");
                 Self::of(Code::Internal)
@@ -117,9 +127,10 @@ impl From<PolicyError> for Problem {
 
 impl PolicyManager {
     /// Starts without compiled policies.
-    pub fn new(group: Group, node: NodeId, engine: Engine) -> Self {
+    pub fn new(group: Group, store: Arc<Store>, node: NodeId, engine: Engine) -> Self {
         let inner = Inner {
             group,
+            store,
             node,
             loader: Loader::new(engine),
             failures: Mutex::default(),

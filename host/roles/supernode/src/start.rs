@@ -117,7 +117,7 @@ fn create_part(
     let node = base.key.id();
     let Replica { group, store, metrics, .. } = replica;
     let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
-    let policies = PolicyManager::new(group.clone(), node, compiler::engine(compiler, cache)?);
+    let policies = PolicyManager::new(group.clone(), Arc::clone(store), node, compiler::engine(compiler, cache)?);
 
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerContext {

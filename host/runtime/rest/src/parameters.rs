@@ -2,7 +2,9 @@
 //! never lets a change happen.
 
 use api::problem::{Code, Problem};
-use api::request::{AddMaintenanceBody, BanBody, CompensateBody, LiftBody, LiftMaintenanceBody, RemoveAbsentBody};
+use api::request::{
+    ActivateAllBody, AddMaintenanceBody, BanBody, CompensateBody, LiftBody, LiftMaintenanceBody, RemoveAbsentBody,
+};
 use api::view::{ClosePayoutBody, LabelTableBody, ReturnPayoutBody, SyncListBody};
 use axum::extract::{FromRequest, FromRequestParts as _, Query, Request};
 use axum::http::{Method, Uri};
@@ -117,6 +119,7 @@ macro_rules! has_dry_run {
 }
 
 has_dry_run!(
+    ActivateAllBody,
     AddMaintenanceBody,
     LiftMaintenanceBody,
     BanBody,

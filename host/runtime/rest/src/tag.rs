@@ -21,10 +21,11 @@ use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 use crate::body::omitted_body;
 
 /// Routes whose changes support `If-Match`.
-const IF_MATCH_ROUTES: [&str; 12] = [
+const IF_MATCH_ROUTES: [&str; 13] = [
     "/v1/settings",
     "/v1/nodes/{node}/class",
     "/v1/nodes/{node}/labels",
+    "/v1/policies/activate",
     "/v1/policies/{slot}/accept",
     "/v1/policies/{slot}/activate",
     "/v1/policies/{slot}/rollback",

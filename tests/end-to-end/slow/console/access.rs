@@ -160,6 +160,9 @@ fn only_an_approved_policy_can_be_activated(tab: &mut Tab, network: &Network) {
     tab.wait_for(&format!("!{ACTIONS}.includes('Activate')"));
     approve("bob.key");
     tab.click(&format!("{staged} button"), "Activate…");
+    // If no node was up in the last round, the console asks.
+    tab.see(".preview", "It replaces");
+    tab.wait_for("(document.querySelector('[name=despite]')?.click(), true)");
     tab.confirm("It replaces", "pay more");
     tab.assert_no_problems(&[]);
 }

@@ -168,6 +168,9 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.see(".card:has(h2 .info)", "super-1 ready");
     tab.wait_for("!/shadow|Fuel/.test(document.querySelector('main').textContent)");
     tab.click("button", "Activate…");
+    tab.see(".preview [role=alert]", "the check would fail every node");
+    tab.wait_for("!document.querySelector('[name=despite]').form.checkValidity()");
+    tab.click(".preview label", "Activate the policy despite the warning");
     tab.confirm("It replaces check-http", "a mistake");
 
     tab.open(api, "");

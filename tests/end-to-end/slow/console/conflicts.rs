@@ -78,6 +78,29 @@ fn a_switch_is_refused_only_if_its_slot_has_changed_since_the_preview() {
     tab.assert_no_problems(&[]);
 }
 
+#[test]
+fn the_console_asks_before_it_replaces_a_scheduled_change() {
+    let Some(mut tab) = Tab::start() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, REWARD);
+    let _process = site.start();
+    let announced = r#"{"points_per_round":30}"#;
+    site.run_ok(&["policy", "stage", "reward", "--policy-config", announced, "--activate", "--in", "7d"]);
+    stage_reward(&site, 20, "--wait");
+    tab.open(&site.api, "policies/reward");
+    tab.click("header button", "Sign in");
+    tab.sign_in(&admin_token(&site.folder.join("data")));
+
+    tab.click(".card:has(h2 .info) button", "Activate…");
+    tab.see(".preview [role=alert]", "would cancel the change that is scheduled");
+    tab.fill("[name=reason]", "a test");
+    tab.wait_for("!document.querySelector('[name=despite]').form.checkValidity()");
+    tab.click(".preview label", "Activate the policy despite the warning");
+    tab.confirm("points_per_round: 15 → 20", "a test");
+    wait_for_points(&site.api, 20);
+    tab.assert_no_problems(&[]);
+}
+
 /// Confirms the open dialog, and returns while its request is held back.
 fn confirm_and_hold(tab: &mut Tab) {
     tab.see(".preview", "points_per_round");

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::strikes::assert_no_strike;
 use super::{
-    Process, Site, assert_accounts_balance, get, last_round, repository_file, slot_of_round, start_followers,
+    Process, Site, assert_accounts_balance, get, last_round, repository_file, run_err, slot_of_round, start_followers,
     stretched, until,
 };
 
@@ -42,6 +42,18 @@ pub fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     until("the new policy to be active", || Some(active_digest(&site.api)).filter(|digest| *digest != before))
 }
 
+/// Changes the config file to a harmful policy, reloads it, and confirms the edit as the log says. Returns the digest.
+pub fn confirm_policy(site: &Site, process: &Process, policy: &str) -> String {
+    let from = process.printed().len();
+    set_policy(site, policy);
+    process.signal(Signal::HUP);
+
+    let (line, _) = process.wait_for_line_after(from, "the edit to wait", |line| line.contains("needs a confirmation"));
+    let digest = line.rsplit_once("policy activate ").unwrap().1.split(' ').next().unwrap();
+    site.run_ok(&["policy", "activate", digest, "--yes"]);
+    digest.to_owned()
+}
+
 /// Waits for a round from `from` on whose ban slot meets a condition. Returns its number and the slot.
 fn wait_for_ban_slot(api: &str, from: u64, what: &str, is_wanted: impl Fn(&Value) -> bool) -> (u64, Value) {
     let mut number = from;
@@ -69,10 +81,10 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
     let last_good = active_digest(&site.api);
     let first = last_round(&site.api) + 1;
 
+    let mut replaced = String::new();
     for (act, kind, words) in cases {
         let from = last_round(&site.api) + 1;
-        set_policy(&site, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
-        process.signal(Signal::HUP);
+        replaced = confirm_policy(&site, &process, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
 
         // After three faults in ten rounds, the previous policy becomes active automatically.
         let (failed, slot) = wait_for_ban_slot(&site.api, from, &format!("the fault {kind} of {act}"), |slot| {
@@ -81,6 +93,10 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
         assert!(slot["fault"]["message"].as_str().unwrap().contains(words), "{slot}");
         wait_for_ban_slot(&site.api, failed, "the previous policy", |slot| slot["policy"] == last_good);
     }
+
+    let (code, text) = run_err(&site.folder, &["policy", "activate", &replaced]);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(code == 2 && text.contains("was replaced automatically"), "{text}");
 
     for name in ["f-1", "f-2"] {
         assert_no_strike(&site.api, name, first..);

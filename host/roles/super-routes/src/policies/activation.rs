@@ -1,14 +1,15 @@
-//! Decisions about the policy of a slot: activation, rollback, and the acceptance of its paused moves.
+//! Decisions about policies: activation in one slot or in several, rollback, and the acceptance of paused moves.
 
 use api::kinds::Readiness;
 use api::problem::{Code, Problem};
-use api::request::{ActivateBody, Reason};
-use api::view::{EffectiveFrom, ReplicaView, replicas, to_json};
+use api::request::{ActivateAllBody, ActivateBody, Reason};
+use api::view::{ActivatedPolicies, EffectiveFrom, ReplicaView, replicas, to_json};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::policies::interface::Slot;
-use kernel::{Digest, Operation, Reply, RoundId};
+use kernel::{Digest, Feature, Operation, Reply, RoundId};
 use rest::input::JsonBody;
+use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -17,6 +18,8 @@ use crate::conditions::ChangeAuthor;
 use crate::operate::{propose_operation, schedule_change, unexpected_reply};
 use crate::path::PathParam;
 use crate::policies::approvals::ask_for_approval;
+use crate::policies::etag;
+use crate::policies::warnings::assess_stored;
 use crate::response::{ChangeResponse, Freshness};
 use crate::short_ids::{Origin, find_policy};
 
@@ -41,9 +44,92 @@ pub async fn activate(
     };
 
     match schedule_change(&app, by, body.reason, operation).await {
-        Err(problem) if problem.code == Code::PolicyNotReady => Err(not_ready(&app, policy).await.unwrap_or(problem)),
-        Err(problem) if problem.code == Code::NotApproved => Err(ask_for_approval(problem, slot, policy)),
+        Err(problem) => Err(explain_refusal(&app, problem, slot, policy).await),
         done => done,
+    }
+}
+
+/// Activates staged policies in several slots from the same round on: all, or none.
+///
+/// Each policy must meet the conditions of a single activation. The default round is the latest of their earliest
+/// rounds. Open batches of records keep their signing policy.
+#[utoipa::path(post, path = "/v1/policies/activate", tag = "operator", request_body = ActivateAllBody,
+    params(DryRunQuery),
+    responses((status = 202, body = ActivatedPolicies),
+        (status = 200, description = "`dry_run`: nothing was scheduled", body = ActivatedPolicies),
+        (status = 409, description = "`policy_not_ready`, `not_approved`, `too_early`")))]
+pub async fn activate_all(
+    by: ChangeAuthor,
+    State(app): State<App>,
+    PreviewBody(body): PreviewBody<ActivateAllBody>,
+) -> Result<ChangeResponse<ActivatedPolicies>, Problem> {
+    let mut policies = Vec::new();
+    for digest in &body.digests {
+        policies.push(find_policy(&app, Origin::Body("digests"), digest).await?);
+    }
+
+    let round = body.round.map(RoundId);
+    let result = if body.dry_run {
+        Box::pin(preview_all(&app, &by, policies.clone(), round, body.emergency)).await
+    } else {
+        let operation = Operation::ActivateAll { policies: policies.clone(), round, emergency: body.emergency };
+        schedule_change(&app, by, body.reason, operation).await.map(|ChangeResponse(status, from)| {
+            ChangeResponse(status, ActivatedPolicies { round: from.round, dry_run: false, verdicts: Vec::new() })
+        })
+    };
+    let problem = match result {
+        Ok(answer) => return Ok(answer),
+        Err(problem) => problem,
+    };
+
+    // The kernel does not say which policy it has rejected.
+    let rejected = app.peek(move |state| {
+        let mut stored = policies.into_iter().filter_map(|policy| Some((state.policies.get(&policy)?.slot, policy)));
+        stored.find(|(slot, policy)| state.check_ready(*slot, *policy).is_err())
+    });
+    Err(match rejected.await {
+        Ok(Some((slot, policy))) => explain_refusal(&app, problem, slot, policy).await,
+        Ok(None) | Err(_) => problem,
+    })
+}
+
+async fn preview_all(
+    app: &App,
+    by: &ChangeAuthor,
+    policies: Vec<Digest>,
+    round: Option<RoundId>,
+    emergency: bool,
+) -> Result<ChangeResponse<ActivatedPolicies>, Problem> {
+    app.require(Feature::JointActivation).await?;
+    let operation = Operation::ActivateAll { policies: policies.clone(), round, emergency };
+    let tag = by.if_match.tag_for(app, &operation).await?;
+
+    let freshness = app.await_linearizable().await?;
+    let read = app.read(freshness, move |state| -> Result<_, Problem> {
+        if tag.is_some_and(|tag| tag != state.policies_tag()) {
+            return Err(etag(state.policies_tag(), state).changed_problem("the resource"));
+        }
+        let round = state.activation_round(&policies, round, emergency)?;
+        let stored = policies.iter().filter_map(|policy| Some((state.policies.get(policy)?.slot, *policy)));
+        Ok((round, stored.collect::<Vec<_>>()))
+    });
+    let (round, stored) = read.await?.body?;
+
+    let mut verdicts = Vec::new();
+    for (slot, policy) in stored {
+        verdicts.push(assess_stored(app, slot, policy).await?.verdict);
+    }
+    Ok(ChangeResponse(StatusCode::OK, ActivatedPolicies { round: round.0, dry_run: true, verdicts }))
+}
+
+/// Adds who must act, if supers or approvers are missing for a policy.
+async fn explain_refusal(app: &App, problem: Problem, slot: Slot, policy: Digest) -> Problem {
+    if problem.code == Code::PolicyNotReady {
+        not_ready(app, policy).await.unwrap_or(problem)
+    } else if problem.code == Code::NotApproved {
+        ask_for_approval(problem, slot, policy)
+    } else {
+        problem
     }
 }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use api::problem::{Code, Problem};
 use api::view::{
-    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, PolicyWarnings, RemovedView,
-    ShadowView, StagedView, TrialView, name_of, non_empty, replicas,
+    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView,
+    TrialView, name_of, non_empty, replicas,
 };
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, State};
@@ -35,7 +35,7 @@ use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
 use supernode::checks::trial::TrialResult;
-use supernode::policy_manager::Staged;
+use supernode::policy_manager::{Assessment, Candidate, Staged};
 use supernode::shadow;
 use utoipa::{IntoParams, ToSchema};
 
@@ -78,7 +78,7 @@ pub struct StageQuery {
     /// return how its decisions differ. Not available in the slots `signing` and `check`.
     #[serde(default)]
     pub dry_run: bool,
-    /// Do not stage the policy: check it, and return `about` and `diff`. Unlike `dry_run`, this works in every slot.
+    /// Do not stage the policy: check it, and return `about`, `diff` and `verdict`. Unlike `dry_run`, this works in every slot.
     #[serde(default)]
     pub preview: bool,
     /// Like `preview`, and also check the service of this member once: its key, the first digits or its name. The result
@@ -151,14 +151,14 @@ async fn stage_policy(
         Some(key) => stage_once(app, key, slot, component, config, declare_public, by).await?,
         None => admit_and_stage(app, slot, component, config, declare_public, by).await?,
     };
-    let warnings = super::warnings::of_staged(app, slot, staged.policy, config).await?;
+    let assessment = super::warnings::assess_stored(app, slot, staged.policy).await?;
 
     // The policy may be removed already: a slot has at most four candidates, and newer ones replace the oldest.
-    let view = app.read(Freshness::LOCAL, move |state| staged_view(slot, &staged, warnings, state));
+    let view = app.read(Freshness::LOCAL, move |state| staged_view(slot, &staged, assessment, state));
     view.await?.body.ok_or_else(|| Problem::of(Code::UnknownPolicy))
 }
 
-fn staged_view(slot: Slot, staged: &Staged, warnings: PolicyWarnings, state: &Cluster) -> Option<StagedView> {
+fn staged_view(slot: Slot, staged: &Staged, assessment: Assessment, state: &Cluster) -> Option<StagedView> {
     let row = state.policies.get(&staged.policy)?;
     let handover = state.handover_to(slot, staged.policy, row.schema(), Switch::Activation);
     let removed = staged
@@ -188,8 +188,9 @@ fn staged_view(slot: Slot, staged: &Staged, warnings: PolicyWarnings, state: &Cl
         about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
         diff: Difference::to_active(slot, row.into(), state),
         notes,
-        warnings: warnings.warnings,
-        rehearsed: warnings.rehearsed,
+        warnings: assessment.verdict.warnings(),
+        rehearsed: assessment.rehearsed,
+        verdict: Some(assessment.verdict),
     })
 }
 
@@ -296,6 +297,10 @@ async fn preview(
     if let Some(node) = trial_node {
         return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
     }
+
+    let row = shadow::unstaged_row(slot, &admitted, &config, history_end.0);
+    let candidate = Box::new(Candidate { digest, row, policy: Some(admitted.policy.clone()) });
+    let view = DryRunView { verdict: Some(part.assess(&candidate).await?.verdict), ..view };
     if !query.dry_run {
         return Ok(view);
     }
@@ -327,13 +332,14 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
         handover: Some(handover.into()),
         trial: None,
+        verdict: None,
     }
 }
 
 /// Runs a check policy once against the service of `node`.
 async fn try_check(app: &App, node: NodeId, policy: &Admitted, config: &str) -> Result<TrialView, Problem> {
     let seat = app.part.policies.seat().ok_or_else(|| Problem::of(Code::NoLeader))?;
-    let tried = app.part.checks.try_candidate(node, policy, config).await;
+    let tried = app.part.checks.try_candidate(node, &policy.policy, config).await;
     let TrialResult { url, result, resolved } =
         tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
 

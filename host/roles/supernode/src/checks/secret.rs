@@ -18,15 +18,15 @@ impl Checker {
     }
 
     /// Warns an operator who stages this check if this super lacks its credential.
-    pub async fn secret_warnings(&self, check: PreparedPolicy, config: &str) -> Vec<String> {
-        let Some(request) = sample_request(check, config).await else { return Vec::new() };
+    pub(super) async fn secret_warning(&self, check: PreparedPolicy, config: &str) -> Option<String> {
+        let request = sample_request(check, config).await?;
         if !self.inner.context.engine.prober.lacks_secret_for(&request) {
-            return Vec::new();
+            return None;
         }
 
-        vec![format!(
+        Some(format!(
             "the check uses {PLACEHOLDER}, but this super has no secret, so its checks would not count; set \
              `checks.secret_file` to a readable file on each super, and reload them"
-        )]
+        ))
     }
 }

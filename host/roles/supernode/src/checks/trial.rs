@@ -9,10 +9,10 @@ use kernel::checks::filter::Filter;
 use kernel::checks::result::{CheckResult, HostReason, Verdict};
 use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
 use kernel::checks::visit::Conclusion;
-use kernel::policies::interface::Slot;
+use kernel::policies::interface::{Policy as _, Slot};
 use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
-use policy::Admitted;
+use policy::PreparedPolicy;
 use probe::{Prober, Timing};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -96,15 +96,15 @@ pub struct TrialResult {
 impl Checker {
     /// Checks a member with a component that need not be staged, at the endpoint and with the filter of a round. `None`
     /// if the node is no member, or the component no check.
-    pub async fn try_candidate(&self, node: NodeId, candidate: &Admitted, config: &str) -> Option<TrialResult> {
+    pub async fn try_candidate(&self, node: NodeId, candidate: &PreparedPolicy, config: &str) -> Option<TrialResult> {
         let context = &self.inner.context;
         let source = context.streams.read(|all| all.get(&node).map(|stream| stream.ip));
         let (trial, endpoint) = context.group.read(|state| {
             let profile = &state.members.get(&node)?.profile;
             let settings = &state.meta.settings;
-            let policy = Arc::new(candidate.policy.with_limits(context.policies.limits(settings.policy_limits())));
+            let policy = Arc::new(candidate.with_limits(context.policies.limits(settings.policy_limits())));
             let trial = Trial {
-                transport: candidate.description.transport?,
+                transport: candidate.description().transport?,
                 component: Some(Component { policy, config: config.into() }),
                 timeout: Duration::from_millis(settings.check_timeout_ms()),
             };

@@ -17,7 +17,7 @@ use server::NotLoaded;
 use tokio_util::sync::CancellationToken;
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
-use super::{PolicyError, PolicyManager, ProposalResult, describe_rejection, ignore_retryable};
+use super::{Obstacle, PolicyError, PolicyManager, ProposalResult, Waiting, describe_rejection, ignore_retryable};
 
 /// The config file as this process has last loaded it.
 pub(super) struct LoadedFile {
@@ -327,6 +327,10 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
             for why in s.handover.warnings() {
                 tracing::warn!(slot, component, why, "the scheduled policy abandons memory");
             }
+        }
+        ProposalResult::Waiting(waiting @ Waiting { obstacle: Obstacle::Concerns(_), .. }) => {
+            let (why, hint) = waiting.status_and_remedy();
+            tracing::warn!(slot, component, why, hint, "policy needs a confirmation; keeping the active policy");
         }
         ProposalResult::Waiting(waiting) => {
             let why = waiting.alert().summary;

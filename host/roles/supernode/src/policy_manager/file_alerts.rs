@@ -111,6 +111,8 @@ fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Opt
 
     match (Obstacle::of(state, slot, policy), own_result(file, edit)) {
         (Some(obstacle), _) => Some(Waiting { slot, policy, obstacle }),
+        // Only this super knows its verdict. The other alert exists on all supers, and takes its text from this one.
+        (None, Some(ProposalResult::Waiting(Waiting { obstacle: Obstacle::Concerns(_), .. }))) => None,
         (None, Some(ProposalResult::Waiting(waiting))) => Some(waiting.clone()),
         (None, _) => None,
     }
@@ -140,12 +142,16 @@ fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProbl
             Some(ProposalResult::Refused { findings, .. }) => {
                 (format!("the policy is rejected: {}", findings.join("; ")), "correct the file, and reload it".into())
             }
+            Some(ProposalResult::Waiting(waiting)) => {
+                let (status, remedy) = waiting.status_and_remedy();
+                (format!("the policy {status}"), remedy)
+            }
             _ if edit.supers.contains(&file.reading.node) => (
                 "this super is still staging the policy".into(),
                 "see its log, and check the load of its machine".into(),
             ),
             _ => (
-                "the policy is rejected, or is still being staged".into(),
+                "the policy is rejected, waits for a confirmation, or is still being staged".into(),
                 "see `pingward status` on a super with that file; start it if it is down".into(),
             ),
         },

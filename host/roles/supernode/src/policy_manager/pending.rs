@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::kinds::ConcernKind;
+use api::view::PolicyConcern;
 use config::PolicySource;
 use futures_util::FutureExt as _;
 use kernel::operator::config_file::{FileKey, FileValue};
@@ -36,8 +38,27 @@ pub(super) struct PendingChange {
     obstacle: Option<Obstacle>,
     /// The last settled round when the cluster last rejected a step.
     rejected_in: Option<RoundId>,
+    /// The last verdict, if it made the edit of a config file wait.
+    held: Option<HeldVerdict>,
     /// The task that stages a slow component. It ends with the last copy of this change.
     staging: Arc<Mutex<Option<AbortOnDropHandle<StagingResult>>>>,
+}
+
+/// The concerns that make an edit wait, and the state in which they were found.
+#[derive(Clone)]
+struct HeldVerdict {
+    concerns: Vec<PolicyConcern>,
+    settled: RoundId,
+    settings_version: u64,
+}
+
+impl HeldVerdict {
+    /// Other limits may cure a fault, and another round may bring a missing result. Any other concern stays, because a
+    /// harmful policy must not pass in the one round that happens to suit it.
+    fn is_current(&self, state: &State) -> bool {
+        let has_result = self.concerns.iter().any(|concern| concern.kind != ConcernKind::NoResult.name());
+        self.settings_version == state.meta.settings_version && (has_result || self.settled == state.meta.settled)
+    }
 }
 
 impl PendingChange {
@@ -51,6 +72,7 @@ impl PendingChange {
             by,
             obstacle: None,
             rejected_in: None,
+            held: None,
             staging: Arc::default(),
         }
     }
@@ -84,8 +106,15 @@ impl PendingChange {
         }
         // Each rejection is an entry in the log, so a rejected step is repeated only once a round.
         let rejection = self.obstacle.clone().filter(|_| self.rejected_in == Some(state.meta.settled));
-        let obstacle = rejection.or_else(|| Obstacle::of(state, self.slot, self.policy))?;
+        let obstacle = rejection.or_else(|| Obstacle::of(state, self.slot, self.policy));
+        let obstacle = obstacle.or_else(|| self.concerns_in(state))?;
         Some(self.wait_for(obstacle))
+    }
+
+    /// `None` also if the candidate has been removed. It must be staged again, so that an operator can confirm it.
+    fn concerns_in(&self, state: &State) -> Option<Obstacle> {
+        let held = self.held.as_ref().filter(|held| held.is_current(state))?;
+        state.policies.contains_key(&self.policy).then(|| Obstacle::Concerns(held.concerns.clone()))
     }
 
     fn wait_for(&mut self, obstacle: Obstacle) -> ProposalResult {
@@ -141,6 +170,14 @@ impl PolicyManager {
             return Ok(result);
         }
 
+        // The founder's first file is exempt: there is no other policy to keep, and no node to harm.
+        if change.by == AuthMethod::File
+            && !group.read(|state| state.lacks_first_policy(slot))
+            && let Some(obstacle) = Box::pin(self.ask_for_verdict(change)).await?
+        {
+            return Ok(change.wait_for(obstacle));
+        }
+
         let described = group.read(|state| {
             let row = state.policies.get(&policy)?;
             let name = format!("{} {}", row.description.name, row.description.version);
@@ -156,6 +193,27 @@ impl PolicyManager {
             return Err(unexpected_reply("activating", &reply));
         };
         Ok(ProposalResult::Scheduled(Scheduled { policy, name, first_round, handover }))
+    }
+
+    /// Why the verdict makes an edit wait; `None` if its policy has passed.
+    async fn ask_for_verdict(&self, change: &mut PendingChange) -> Result<Option<Obstacle>, PolicyError> {
+        if self.is_compiling(&change.policy) {
+            return Ok(Some(Obstacle::Compiling));
+        }
+
+        let (settled, settings_version) =
+            self.inner.group.read(|state| (state.meta.settled, state.meta.settings_version));
+        let Some(candidate) = self.candidate(change.policy).await else {
+            return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });
+        };
+        let mut concerns = self.assess(&candidate).await?.verdict.concerns;
+        concerns.retain(PolicyConcern::holds_file_edit);
+        if concerns.is_empty() {
+            return Ok(None);
+        }
+
+        change.held = Some(HeldVerdict { concerns: concerns.clone(), settled, settings_version });
+        Ok(Some(Obstacle::Concerns(concerns)))
     }
 
     /// `None` while a slow component is staged in a task of its own, so that other changes go on.
@@ -184,7 +242,7 @@ impl PolicyManager {
             PolicyError::Rejected { .. } => {
                 change.rejected_in = Some(self.inner.group.read(|state| state.meta.settled));
             }
-            PolicyError::Group(_) => {}
+            PolicyError::Group(_) | PolicyError::History(_) => {}
         }
         Ok(change.wait_for(Obstacle::FailedStep(error.to_string())))
     }

@@ -1,6 +1,6 @@
 //! What a policy waits for before the cluster activates it, and the alert that reports it.
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, PolicyConcern};
 use kernel::policies::approval::ApprovalError;
 use kernel::policies::interface::Slot;
 use kernel::{Digest, Rejection, State};
@@ -26,6 +26,8 @@ pub enum Obstacle {
     Validators { ready: u32, needed: u32 },
     /// The return from a failed policy takes effect first.
     AutomaticReturn,
+    /// The verdict on the policy has these concerns, so an operator must confirm it.
+    Concerns(Vec<PolicyConcern>),
     /// The cluster rejected or did not answer a step, with this message.
     FailedStep(String),
 }
@@ -52,8 +54,19 @@ impl Obstacle {
 impl Waiting {
     /// What is missing, and how to provide it.
     pub fn alert(&self) -> Alert {
+        let Self { slot, policy, .. } = self;
+        let (status, remedy) = self.status_and_remedy();
+        let summary = format!("the {slot} policy {policy} of the config file {status}");
+        AlertCode::PolicyUnapproved
+            .alert(summary, format!("{remedy}; a super with that file then activates it"))
+            .about(slot)
+            .label("slot", slot)
+    }
+
+    /// The status continues a sentence about the policy.
+    pub(super) fn status_and_remedy(&self) -> (String, String) {
         let Self { slot, policy, obstacle } = self;
-        let (status, remedy) = match obstacle {
+        match obstacle {
             Obstacle::Approvers { signed, needed, missing } => (
                 format!("has {signed} of {needed} approvals, so it is only staged"),
                 format!("approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`", missing.join(", ")),
@@ -71,15 +84,18 @@ impl Waiting {
             Obstacle::AutomaticReturn => {
                 ("waits for the automatic return from a failed policy".into(), "wait for two rounds".to_owned())
             }
+            Obstacle::Concerns(concerns) => {
+                let texts: Vec<&str> = concerns.iter().map(|concern| concern.text.as_str()).collect();
+                (
+                    format!("waits for a confirmation: {}", texts.join("; ")),
+                    format!(
+                        "correct the file and reload it, or confirm it with `pingward policy activate {policy} --yes`"
+                    ),
+                )
+            }
             Obstacle::FailedStep(error) => {
                 (format!("waits for the cluster: {error}"), "correct the cause if it persists".to_owned())
             }
-        };
-
-        let summary = format!("the {slot} policy {policy} of the config file {status}");
-        AlertCode::PolicyUnapproved
-            .alert(summary, format!("{remedy}; a super with that file then activates it"))
-            .about(slot)
-            .label("slot", slot)
+        }
     }
 }

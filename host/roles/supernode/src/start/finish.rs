@@ -165,6 +165,7 @@ impl Startup {
             Obstacle::Approvers { .. }
             | Obstacle::Supers { .. }
             | Obstacle::Validators { .. }
+            | Obstacle::Concerns(_)
             | Obstacle::AutomaticReturn => false,
         }) {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -217,16 +218,12 @@ impl Startup {
     }
 }
 
-fn lacks_first_policy(group: &Group, slot: Slot) -> bool {
-    group.read(|state| state.meta.settled.0 == 0 && state.slot(slot).row.active.is_none())
-}
-
 /// Why the first round would lack policies of the config.
 fn first_obstacles<'a>(group: &Group, reload: &'a ReloadResult) -> Vec<&'a Obstacle> {
     let mut obstacles = Vec::new();
     for (slot, outcome) in &reload.slots {
         if let ProposalResult::Waiting(Waiting { obstacle, .. }) = outcome
-            && lacks_first_policy(group, *slot)
+            && group.read(|state| state.lacks_first_policy(*slot))
         {
             obstacles.push(obstacle);
         }
@@ -239,7 +236,7 @@ fn first_obstacles<'a>(group: &Group, reload: &'a ReloadResult) -> Vec<&'a Obsta
 fn check_founder_policies(group: &Group, reload: &ReloadResult) -> anyhow::Result<()> {
     for (slot, outcome) in &reload.slots {
         if let ProposalResult::Refused { component, findings } = outcome
-            && lacks_first_policy(group, *slot)
+            && group.read(|state| state.lacks_first_policy(*slot))
         {
             bail!("the {slot} policy {component} was rejected:\n  {}", findings.join("\n  "));
         }

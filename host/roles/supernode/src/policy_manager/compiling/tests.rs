@@ -23,10 +23,11 @@ async fn start_super(disk: &Disks) -> (Tasks, Group, PolicyManager) {
     let node = NodeKey::from_seed(&[1; 32]).id();
     let create_cluster = testing::creation(node, Settings::default(), 0);
     let store = Arc::new(disk.open(1 << 20).unwrap());
-    let (group, _) = group::open_single(disk, store, create_cluster, Arc::default(), &tasks).await.unwrap();
+    let (group, _) =
+        group::open_single(disk, Arc::clone(&store), create_cluster, Arc::default(), &tasks).await.unwrap();
 
     group.propose(testing::raise_level(FeatureLevel::NEWEST, group.now_ms())).await.unwrap().unwrap();
-    let policies = PolicyManager::new(group.clone(), node, Engine::new().unwrap());
+    let policies = PolicyManager::new(group.clone(), store, node, Engine::new().unwrap());
     (tasks, group, policies)
 }
 

@@ -51,12 +51,13 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
     let create_cluster = testing::creation(key.id(), Settings { interval_ms, ..Settings::default() }, 0);
     let disks = Disks::memory();
     let store = Arc::new(disks.open(1 << 20).unwrap());
-    let (group, _) = group::open_single(&disks, store, create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
+    let (group, _) =
+        group::open_single(&disks, Arc::clone(&store), create_cluster, Arc::clone(&metrics), &tasks).await.unwrap();
     group.propose(testing::raise_level(level, group.now_ms())).await.unwrap().unwrap();
 
     let (mailbox_sender, mailbox) = mpsc::channel(4 * MAX_MESSAGES_PER_TICK);
     let (other_supers, super_messages) = mpsc::channel(1);
-    let policies = PolicyManager::new(group.clone(), key.id(), Engine::new().unwrap());
+    let policies = PolicyManager::new(group.clone(), store, key.id(), Engine::new().unwrap());
     let streams = ConnectedFollowers::default();
     let checker = Checker::new(CheckerContext {
         node: key.id(),

@@ -70,17 +70,25 @@ function DryRun({ slot, policy }) {
   return html`<${Loaded} from=${result} label="Repeating the latest rounds with this policy…">${dryRunReport}<//>`;
 }
 
-/** Like the dry run, the trial never blocks the confirmation. */
-function Warnings({ slot, policy }) {
-  const { data } = useOnce(() => get(`v1/policies/${slot}/warnings?digest=${policy.digest}`));
-  return (data?.warnings ?? []).map(warningParagraph);
-}
+const warningsOf = (verdict) => verdict.concerns.map((concern) => concern.text);
+
+/** The texts of the super's concerns. A failed read is no pass, but it must not block an urgent change either. */
+const readWarnings = (slot, policy) =>
+  get(`v1/policies/${slot}/warnings?digest=${policy.digest}`).then(
+    ({ verdict }) => warningsOf(verdict),
+    (error) => [`the policy was not checked: ${error.message}`],
+  );
+
+/** As with the commands, any concern needs a confirmation. The form cannot be sent without it. */
+const question = (warnings) =>
+  warnings.length > 0 &&
+  html`${warnings.map(warningParagraph)}
+    <label class="consent"><input name="despite" type="checkbox" required />Activate the policy despite the warning</label>`;
 
 /** What changes if a stored policy replaces the active one. */
 function Switch({ slot, policy }) {
   if (slot === "check") return checkPreview(policy.diff, () => download(policy), JSON.stringify(policy.config));
-  return html`<${Warnings} slot=${slot} policy=${policy} />
-    <${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
+  return html`<${ChangedValues} diff=${policy.diff} none=${NO_CHANGE} />
     ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : SIGNING_DRY_RUN}`;
 }
 
@@ -146,7 +154,7 @@ export const stage = (slot, active) => ({
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
         ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
-        ${candidate.handover.warnings.map(warningParagraph)}
+        ${warningsOf(candidate.verdict).map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config, isDeclaredPublic) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {
@@ -180,8 +188,11 @@ export const activate = (slot, candidate) => ({
     const stored = [...view.staged, view.shadow, view.previous, view.scheduled?.policy, view.active];
     const policy = stored.find((one) => one?.digest === candidate.digest);
     if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
+    const warnings = await readWarnings(slot, policy);
     return {
+      isHarmful: warnings.length > 0,
       effect: html`<p>${view.active ? `It replaces ${policyName(view.active)}` : "It becomes active"} for all nodes, after the notice period.${describeHandover(policy)}</p>
+        ${question(warnings)}
         <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
         const from = await sendSwitch(slot, "activate", { digest: policy.digest, reason }, { key, previewed });
@@ -215,12 +226,14 @@ export const rollBack = (slot) => ({
         hint: `Missing: ${missing}. Approvers run \`${approveCommand(slot, previous)}\`.`,
       });
     }
+    const warnings = scheduled ? [] : await readWarnings(slot, previous);
     return {
       effect: !previous
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>
             ${slot === "check" && !active && html`<p>While checks are enforced, nobody is paid without a check.</p>`}`
         : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.${describeRollback(previous)}</p>
             ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
+            ${question(warnings)}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
         const from = await sendSwitch(slot, "rollback", { reason }, { key, previewed });

@@ -1,0 +1,117 @@
+//! The verdict on a candidate: what speaks against activating it now. Staging, previews, activations and config files
+//! all get it from here. See `policy-runtime.md#the-verdict`.
+
+mod rehearsal;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api::kinds::ConcernKind;
+use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
+use kernel::policies::interface::Slot;
+use kernel::policies::{PolicyRow, Switch};
+use kernel::{Digest, State};
+use policy::{PreparedPolicy, Purpose};
+use tokio::task::spawn_blocking;
+
+use self::rehearsal::Material;
+use super::{PolicyError, PolicyManager};
+
+/// How long a verdict waits for this super's compiler. Another super may have staged the policy a moment ago.
+const COMPILER_WAIT: Duration = Duration::from_secs(5);
+const COMPILER_POLL: Duration = Duration::from_millis(50);
+
+/// A policy that may become active. It need not be staged.
+pub struct Candidate {
+    pub digest: Digest,
+    pub row: PolicyRow,
+    /// `None` if this super cannot run it yet.
+    pub policy: Option<PreparedPolicy>,
+}
+
+/// A verdict, and what the policy was tried on.
+#[derive(Clone, Debug, Default)]
+pub struct Assessment {
+    pub verdict: PolicyVerdict,
+    pub rehearsed: Option<Rehearsed>,
+}
+
+impl PolicyManager {
+    /// A stored policy as a candidate; `None` if the state lacks it.
+    pub async fn candidate(&self, digest: Digest) -> Option<Box<Candidate>> {
+        let began = Instant::now();
+        let is_stored = self.inner.group.read(|state| state.policies.contains_key(&digest));
+        while is_stored && self.is_compiling(&digest) && began.elapsed() < COMPILER_WAIT {
+            tokio::time::sleep(COMPILER_POLL).await;
+        }
+
+        self.inner.group.read(|state| {
+            let row = state.policies.get(&digest)?.clone();
+            Some(Box::new(Candidate { digest, row, policy: self.prepared(state, &digest, Purpose::Live) }))
+        })
+    }
+
+    /// The verdict without the trials of a check, which [`SuperPart::assess`](crate::SuperPart::assess) adds. They
+    /// make no edit of a config file wait.
+    pub(crate) async fn assess(&self, candidate: &Candidate) -> Result<Assessment, PolicyError> {
+        let mut assessment = self.rehearse(candidate).await?;
+        assessment.verdict.concerns.extend(self.inner.group.read(|state| concerns_of_slot(state, candidate)));
+        Ok(assessment)
+    }
+
+    async fn rehearse(&self, candidate: &Candidate) -> Result<Assessment, PolicyError> {
+        let Some(policy) = candidate.policy.clone() else {
+            let text = "the policy was not rehearsed, because this super has not compiled it yet. Try again later";
+            let concerns = vec![PolicyConcern::new(ConcernKind::NoResult, text)];
+            return Ok(Assessment { verdict: PolicyVerdict { concerns }, rehearsed: None });
+        };
+        // Supers store no replies of services, so a check has nothing to run on.
+        if candidate.row.slot == Slot::Check {
+            return Ok(Assessment::default());
+        }
+
+        // The run can take seconds. It has its own task, so that it does not keep the store of a stopped super open.
+        let group = self.inner.group.clone();
+        let store = Arc::clone(&self.inner.store);
+        let digest = candidate.digest;
+        let row = Box::new(candidate.row.clone());
+        let gathered = spawn_blocking(move || Material::gather(&group, &store, digest, &row)).await;
+        let material = gathered.map_err(|_| PolicyError::Compiler)??;
+
+        let config = candidate.row.config.clone();
+        spawn_blocking(move || material.run(&policy, &config)).await.map_err(|_| PolicyError::Compiler)
+    }
+}
+
+/// The concerns that need no call of the policy.
+fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> {
+    let digest = candidate.digest;
+    let slot = candidate.row.slot;
+    let row = &state.slot(slot).row;
+    let mut concerns = Vec::new();
+
+    let handover = state.handover_to(slot, digest, candidate.row.schema(), Switch::Activation);
+    concerns.extend(handover.warnings().into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
+
+    if let Some(failure) = row.failures().iter().rfind(|failure| failure.policy == digest && failure.caused_rollback) {
+        let text = format!(
+            "the policy failed in round {}, and was replaced automatically. Correct the cause before you activate it again",
+            failure.round.0
+        );
+        concerns.push(PolicyConcern::new(ConcernKind::ReplacedAfterFaults, text));
+    }
+
+    // Nobody has announced an automatic return, and a second activation of the active policy changes no rule.
+    if let Some(scheduled) = row.scheduled
+        && !scheduled.is_rollback
+        && ![Some(digest), row.active].contains(&scheduled.policy)
+    {
+        let text = format!(
+            "the policy would cancel the change that is scheduled for round {}. To keep that change, wait for its round, \
+             or include it in this policy",
+            scheduled.round.0
+        );
+        concerns.push(PolicyConcern::new(ConcernKind::ReplacesScheduled, text));
+    }
+    concerns
+}

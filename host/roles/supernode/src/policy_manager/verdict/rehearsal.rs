@@ -1,0 +1,220 @@
+//! Runs a candidate in the way that suits its slot, and turns what it finds into concerns. Nothing in the cluster changes.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use api::kinds::ConcernKind;
+use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
+use kernel::policies::PolicyRow;
+use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
+use kernel::records::fee::FeeChange;
+use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
+use kernel::replay::rehearsal::{Concern, Rehearsal};
+use kernel::{Command, Digest, State};
+use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
+use store::{Store, StoreError};
+
+use super::Assessment;
+use crate::group::Group;
+use crate::round_keys::RoundKeys;
+
+/// A timeout may come from a busy machine, so the last round is tried this often.
+const ATTEMPTS: usize = 3;
+
+/// What a rehearsal needs from the state and from history.
+pub(super) enum Material {
+    Rounds(Box<Rounds>),
+    /// `None` if the cluster has never signed a record.
+    Records(Option<SigningRehearsal>),
+}
+
+pub(super) struct Rounds {
+    slot: Slot,
+    digest: Digest,
+    /// A copy that has the candidate.
+    state: State,
+    /// `None` if history lacks the last settled round or that round had no members, as in a new cluster.
+    last_round: Option<Rehearsal>,
+}
+
+impl Material {
+    /// Blocks the thread.
+    pub fn gather(group: &Group, store: &Store, digest: Digest, row: &PolicyRow) -> Result<Self, StoreError> {
+        if row.slot == Slot::Signing {
+            return gather_records(group, store).map(Self::Records);
+        }
+
+        let state = group.read(|state| state.with_candidate(digest, row));
+        let last_round = gather_last_round(group, store, &state, digest)?;
+        Ok(Self::Rounds(Box::new(Rounds { slot: row.slot, digest, state, last_round })))
+    }
+
+    /// Blocks the thread.
+    pub fn run(&self, policy: &dyn Policy, config: &str) -> Assessment {
+        let (concerns, rehearsed) = match self {
+            Self::Rounds(rounds) => rounds.run(policy, config),
+            Self::Records(records) => run_on_records(records.as_ref(), policy, config),
+        };
+        Assessment { verdict: PolicyVerdict { concerns }, rehearsed: Some(rehearsed) }
+    }
+}
+
+fn gather_last_round(
+    group: &Group,
+    store: &Store,
+    state: &State,
+    policy: Digest,
+) -> Result<Option<Rehearsal>, StoreError> {
+    let round = state.meta.settled;
+    let (Some(record), Some(settle)) = (store.round(round)?, store.settlement(round)?) else { return Ok(None) };
+    let Some(keys) = RoundKeys::read(group, store, &record)? else { return Ok(None) };
+    Ok(Rehearsal::gather(state, policy, &settle.report, &keys.sorted))
+}
+
+fn gather_records(group: &Group, store: &Store) -> Result<Option<SigningRehearsal>, StoreError> {
+    let Some(batches) = group.read(SigningRehearsal::batches) else { return Ok(None) };
+
+    let mut records = Vec::new();
+    for batch in batches {
+        if let Some(Command::Order(order)) = store.entry(batch.log_index)? {
+            records.extend(SignedRecord::of_batch(&batch, *order));
+        }
+    }
+    Ok(Some(group.read(|state| SigningRehearsal::gather(state, records))))
+}
+
+impl Rounds {
+    /// Runs a reward or ban policy on synthetic rounds with as many members as the cluster, then on the last settled round.
+    fn run(&self, policy: &dyn Policy, config: &str) -> (Vec<PolicyConcern>, Rehearsed) {
+        let settings = self.state.call_settings();
+        let classes: Vec<u32> = self.state.queued().map(|(_, member)| member.profile.class).collect();
+        let watched = WatchedPolicy::new(policy);
+        let synthetic =
+            SyntheticRehearsal { slot: self.slot, policy: &watched, config, settings: &settings, classes: &classes };
+        let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
+
+        let found = match &self.last_round {
+            Some(round) => run_last_round(round, policy, watched.has_paid.load(Ordering::Relaxed)),
+            None if watched.has_answered.load(Ordering::Relaxed) => None,
+            None => Some(timed_out()),
+        };
+        // If both runs fail, only the synthetic run's fault is shown, because it has more detail.
+        let found = found.filter(|found| fault.is_none() || found.kind != ConcernKind::Faults.name());
+
+        let mut concerns =
+            Vec::from_iter(fault.map(|fault| PolicyConcern::new(ConcernKind::Faults, fault.to_string())));
+        concerns.extend(found);
+        let mut others = Vec::from_iter(self.fee_change(policy).map(|change| change.to_string()));
+        others.extend(self.state.unreadable_numbers(&self.digest).iter().map(ToString::to_string));
+        concerns.extend(others.into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
+
+        let past_rounds = Some(self.last_round.is_some().into());
+        (concerns, Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None })
+    }
+
+    /// What a reward policy would do to the fee for records.
+    fn fee_change(&self, policy: &dyn Policy) -> Option<FeeChange> {
+        if self.slot != Slot::Reward {
+            return None;
+        }
+
+        let round = self.last_round.clone().or_else(|| Rehearsal::without_observations(&self.state, self.digest))?;
+        // A fault leaves the fee as it is, and is a concern of its own.
+        let requested = round.tariff(policy).ok()?;
+        FeeChange::between(&self.state.meta.tariff, &requested, &self.state.meta.settings)
+    }
+}
+
+/// `pays_synthetic` is whether the policy has paid any synthetic member.
+fn run_last_round(round: &Rehearsal, policy: &dyn Policy, pays_synthetic: bool) -> Option<PolicyConcern> {
+    for _ in 0..ATTEMPTS {
+        let watched = WatchedPolicy::new(policy);
+        let Some(concern) = round.run(&watched) else {
+            if watched.has_answered.load(Ordering::Relaxed) {
+                return None;
+            }
+            continue;
+        };
+
+        let kind = match concern {
+            Concern::Fails(_) => ConcernKind::Faults,
+            Concern::ExcludesMost { .. } => ConcernKind::ExcludesMost,
+            // A round in which no member could be paid says nothing about the policy, so the synthetic rounds decide.
+            Concern::PaysNobody { payable: 0 } if pays_synthetic => ConcernKind::Other,
+            Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
+            Concern::PaysNobody { .. } => ConcernKind::PaysNobody,
+        };
+        return Some(PolicyConcern::new(kind, concern.to_string()));
+    }
+    Some(timed_out())
+}
+
+fn timed_out() -> PolicyConcern {
+    let text = "the rehearsal has no result, because the policy did not answer within policy_limits.deadline_ms. The \
+                policy is too slow, or this super is busy";
+    PolicyConcern::new(ConcernKind::NoResult, text)
+}
+
+/// Runs a signing policy on the latest signed records, with the validators' limits.
+fn run_on_records(
+    records: Option<&SigningRehearsal>,
+    policy: &dyn Policy,
+    config: &str,
+) -> (Vec<PolicyConcern>, Rehearsed) {
+    let started = Instant::now();
+    let mut tried = 0;
+    let mut found = Vec::new();
+    if let Some(records) = records {
+        found = records.run(policy, config, || {
+            tried += 1;
+            started.elapsed() < REHEARSAL_TIME
+        });
+    }
+
+    let concerns = found.iter().map(|concern| {
+        let kind = match concern {
+            SigningConcern::Fails { .. } => ConcernKind::Faults,
+            SigningConcern::RefusesMost { .. } => ConcernKind::Other,
+            SigningConcern::NoVerdict(_) | SigningConcern::NoRecords => ConcernKind::NoResult,
+        };
+        PolicyConcern::new(kind, concern.to_string())
+    });
+    (concerns.collect(), Rehearsed { records: Some(tried), ..Rehearsed::default() })
+}
+
+/// Notes what the calls of a run have returned. A run that finds nothing is a pass only if the policy has answered.
+struct WatchedPolicy<'a> {
+    policy: &'a dyn Policy,
+    /// Whether any call has ended with a result or with a deterministic fault.
+    has_answered: AtomicBool,
+    has_paid: AtomicBool,
+}
+
+impl<'a> WatchedPolicy<'a> {
+    const fn new(policy: &'a dyn Policy) -> Self {
+        Self { policy, has_answered: AtomicBool::new(false), has_paid: AtomicBool::new(false) }
+    }
+
+    fn note<T>(&self, evaluation: Evaluation<T>) -> Evaluation<T> {
+        let is_machine_fault = evaluation.result.as_ref().is_err_and(|fault| !fault.kind.is_deterministic());
+        self.has_answered.fetch_or(!is_machine_fault, Ordering::Relaxed);
+        evaluation
+    }
+}
+
+impl Policy for WatchedPolicy<'_> {
+    fn description(&self) -> &Description {
+        self.policy.description()
+    }
+
+    fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+        let evaluation = self.policy.reward(call);
+        let pays = evaluation.result.as_ref().is_ok_and(|reward| reward.points.iter().any(|points| *points > 0));
+        self.has_paid.fetch_or(pays, Ordering::Relaxed);
+        self.note(evaluation)
+    }
+
+    fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+        self.note(self.policy.judge(call))
+    }
+}
