@@ -3,7 +3,6 @@
 use crate::checks::service::Endpoint;
 use crate::members::admission::Terms;
 use crate::policies::approval::Scope;
-use crate::policies::interface::Slot;
 use crate::supers::permits::TrustedRole;
 use crate::{Digest, Feature, NodeId, Operation};
 
@@ -36,10 +35,8 @@ pub enum RequiredRole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     Settings,
-    /// The policies of a slot. All slots share one tag.
-    Policies(Slot),
-    /// The policies of several slots.
-    SeveralSlots,
+    /// The policies of all slots.
+    Policies,
     /// The class of a member.
     Class(NodeId),
     /// The labels of a member. They share the tag of its class.
@@ -101,7 +98,7 @@ impl Operation {
         use RequiredFeature::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
         use Size::{Large, Small};
-        use Target::{Class, Labels, Policies, Settings, SeveralSlots, Validators};
+        use Target::{Class, Labels, Policies, Settings, Validators};
 
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
@@ -134,13 +131,13 @@ impl Operation {
             | Self::Rollback(slot)
             | Self::SetBuiltin { slot, .. }
             | Self::SetShadow { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Assumed(slot.feature()), Allowed, Kept, Nobody, Small)
+                (Admin, Some(Policies), Assumed(slot.feature()), Allowed, Kept, Nobody, Small)
             }
             Self::ActivateAll { .. } => {
-                (Admin, Some(SeveralSlots), Enforced(Feature::JointActivation), Allowed, Kept, Nobody, Small)
+                (Admin, Some(Policies), Enforced(Feature::JointActivation), Allowed, Kept, Nobody, Small)
             }
             Self::StoreFilePolicy { slot, .. } => {
-                (Admin, Some(Policies(*slot)), Enforced(slot.feature()), Allowed, Kept, Nobody, Small)
+                (Admin, Some(Policies), Enforced(slot.feature()), Allowed, Kept, Nobody, Small)
             }
             Self::SetApprovers(_) => (Admin, None, Enforced(Feature::PolicyApprovals), Allowed, Kept, Nobody, Small),
             Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket, Small),
@@ -255,11 +252,6 @@ impl Operation {
 
     /// Whether it changes the policies of any slot.
     pub fn is_about_policies(&self) -> bool {
-        matches!(self.properties().target, Some(Target::Policies(_) | Target::SeveralSlots))
-    }
-
-    /// The slot whose policies it changes; `None` also if it can change several.
-    pub fn slot(&self) -> Option<Slot> {
-        if let Some(Target::Policies(slot)) = self.properties().target { Some(slot) } else { None }
+        self.properties().target == Some(Target::Policies)
     }
 }

@@ -70,7 +70,7 @@ impl State {
     pub fn tag_for(&self, operation: &Operation) -> Option<Digest> {
         match self.target_of(operation)? {
             Target::Settings => Some(self.settings_tag()),
-            Target::Policies(_) | Target::SeveralSlots => Some(self.policies_tag()),
+            Target::Policies => Some(self.policies_tag()),
             Target::Class(node) | Target::Labels(node) => self.member_tag(&node),
             Target::Validators => Some(self.validators_tag()),
         }

@@ -44,7 +44,8 @@ const KINDS: &str = "found lead join leave outdated banned_hello settle claim ow
     supers operate_if unready order seal seal_statement transfer evidence came able raise adjust_time spot_checks \
     renew_attempt add_record_facts records_returned record_backup validator_ahead operate_once";
 /// The test is meaningful only if the cluster accepts commands of these kinds.
-const ACCEPTED_KINDS: &str = "settle claim owner approve operate_if operate_once order seal evidence came able";
+const ACCEPTED_KINDS: &str =
+    "settle claim owner approve operate_if operate_once order seal evidence came able activate_all";
 
 const POLICIES: [&str; 8] =
     ["flat", "count", "credit:3", "strikes:1,2,3,4", "streak:1,2,6,3", "clears:2,3", "sign", "sign-all"];
@@ -120,10 +121,11 @@ impl Cluster {
             .map(|shadow| shadow.apply_entry(index, &command, &mut |inputs| decide(state, inputs)));
 
         let kind = command.kind();
+        let is_joint = matches!(command.operation(), Some(Operation::ActivateAll { .. }));
         let outcome = self.world.apply_quickly(command);
         self.kinds.insert(kind);
         if outcome.reply.is_ok() {
-            self.accepted_kinds.insert(kind);
+            self.accepted_kinds.insert(if is_joint { "activate_all" } else { kind });
         }
 
         let state = &self.world.state;
@@ -231,7 +233,14 @@ impl Cluster {
 
     fn activate(&mut self) {
         let upload = self.prepare_policy();
-        self.operate_with_tag(upload.activation());
+        if self.generator.0.coin() {
+            self.operate_with_tag(upload.activation());
+            return;
+        }
+
+        // The cluster rejects two policies for the same slot.
+        let policies = vec![upload.digest(), self.prepare_policy().digest()];
+        self.operate_with_tag(Operation::ActivateAll { policies, round: None, emergency: false });
     }
 
     /// If the payout needs approvals, members earn more before it is closed.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::base::limits::LIST_CHANGE_ROWS;
-use crate::{FeatureLevel, Settings};
+use crate::{FeatureLevel, Mode, Settings};
 
 fn plan(world: &World, list: &str, lines: &[&str]) -> Vec<Operation> {
     testing::sync_operations(&world.state, &world.state.plan_sync(list, prepare(&rows(lines))).unwrap())
@@ -26,6 +26,18 @@ fn a_sync_of_any_size_is_one_command_from_level_8_on() {
         }
         assert_eq!(world.state.members.len(), lines.len());
     }
+}
+
+#[test]
+fn a_simulation_applies_a_sync_although_its_own_list_differs() {
+    let mut world = World::with_list("enforce", "ab");
+    let sync = plan(&world, "mirrors", &["a http://a.org", "b http://b.org", "d http://d.org"]).remove(0);
+    let rival = plan(&world, "mirrors", &["a http://a.org", "b http://b.org", "x http://x.org"]).remove(0);
+    world.operate("", rival).reply.unwrap();
+
+    let index = world.state.meta.applied;
+    world.state.apply_in(Mode::Simulated, index, &testing::operate(sync, "", world.now_ms)).reply.unwrap();
+    assert!(world.state.members.contains_key(&key("d")));
 }
 
 #[test]
