@@ -36,7 +36,13 @@ impl PolicyConcern {
     pub fn holds_file_edit(&self) -> bool {
         matches!(
             ConcernKind::parse(&self.kind),
-            Some(ConcernKind::Faults | ConcernKind::PaysNobody | ConcernKind::ExcludesMost | ConcernKind::NoResult)
+            Some(
+                ConcernKind::Faults
+                    | ConcernKind::PaysNobody
+                    | ConcernKind::ExcludesMost
+                    | ConcernKind::FailsEveryNode
+                    | ConcernKind::NoResult
+            )
         )
     }
 }
@@ -106,11 +112,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_concern_needs_a_confirmation_and_four_kinds_hold_the_edit_of_a_file() {
+    fn every_concern_needs_a_confirmation_and_five_kinds_hold_the_edit_of_a_file() {
         let concern = |kind| PolicyConcern::new(kind, "text");
         let holding = ConcernKind::ALL.into_iter().filter(|kind| concern(*kind).holds_file_edit());
         let holding: Vec<_> = holding.map(ConcernKind::name).collect();
-        assert_eq!(holding, ["faults", "pays_nobody", "excludes_most", "no_result"]);
+        assert_eq!(holding, ["faults", "pays_nobody", "excludes_most", "fails_every_node", "no_result"]);
 
         assert!(!PolicyVerdict::default().needs_confirmation());
         for kind in ConcernKind::ALL {

@@ -56,6 +56,16 @@ pub struct Checker {
     inner: Arc<Inner>,
 }
 
+/// The policy manager's handle of the checker, which itself holds that manager.
+#[derive(Default)]
+pub(crate) struct WeakChecker(std::sync::Weak<Inner>);
+
+impl WeakChecker {
+    pub(crate) fn upgrade(&self) -> Option<Checker> {
+        self.0.upgrade().map(|inner| Checker { inner })
+    }
+}
+
 struct Inner {
     context: CheckerContext,
     filter: Mutex<Filter>,
@@ -91,7 +101,9 @@ impl Checker {
             #[cfg(feature = "testing")]
             stand_in: Mutex::default(),
         };
-        Self { inner: Arc::new(inner) }
+        let inner = Arc::new(inner);
+        inner.context.policies.set_checker(WeakChecker(Arc::downgrade(&inner)));
+        Self { inner }
     }
 
     /// Takes the secret, the network's name and the filter from a config. Returns whether the filter changed.

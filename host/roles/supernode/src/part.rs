@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use kernel::NodeId;
-use kernel::policies::interface::Slot;
 use net::announce::AnnouncedNodes;
 use net::keys::NodeKey;
 use store::Store;
@@ -16,7 +15,7 @@ use crate::early_warnings::LatestWarnings;
 use crate::group::Group;
 use crate::joining::ListedNodes;
 use crate::metrics::SuperMetrics;
-use crate::policy_manager::{Assessment, Candidate, PolicyError, PolicyManager};
+use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
 use crate::rounds::main_loop::PingOrder;
 use crate::shadow::Shadows;
@@ -63,18 +62,6 @@ pub struct SuperPart {
 }
 
 impl SuperPart {
-    /// What speaks against activating a policy now. A check is tried on a few members for that.
-    pub async fn assess(&self, candidate: &Candidate) -> Result<Assessment, PolicyError> {
-        let mut assessment = self.policies.assess(candidate).await?;
-        if candidate.row.slot == Slot::Check
-            && let Some(check) = &candidate.policy
-        {
-            let concern = Box::pin(self.checks.concern(check, &candidate.row.config)).await;
-            assessment.verdict.concerns.extend(concern);
-        }
-        Ok(assessment)
-    }
-
     /// The supers without a report in the last round, and this one while it compiles an active policy.
     pub fn seats_outside_rounds(&self, state: &kernel::State) -> Vec<kernel::Seat> {
         let is_compiling = self.policies.is_compiling_active(state);

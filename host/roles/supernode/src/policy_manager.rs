@@ -69,6 +69,9 @@ struct Inner {
     group: Group,
     /// The history on which candidates are rehearsed.
     store: Arc<Store>,
+    /// Limits the verdicts that are computed at a time, because readers can ask for them.
+    assessing: tokio::sync::Semaphore,
+    checker: Mutex<crate::checks::WeakChecker>,
     node: NodeId,
     loader: Loader,
     /// The policies whose compilation has failed. An entry has no effect once `loader` has the policy.
@@ -131,6 +134,8 @@ impl PolicyManager {
         let inner = Inner {
             group,
             store,
+            assessing: tokio::sync::Semaphore::new(2),
+            checker: Mutex::default(),
             node,
             loader: Loader::new(engine),
             failures: Mutex::default(),

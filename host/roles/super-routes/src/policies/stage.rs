@@ -300,7 +300,7 @@ async fn preview(
 
     let row = shadow::unstaged_row(slot, &admitted, &config, history_end.0);
     let candidate = Box::new(Candidate { digest, row, policy: Some(admitted.policy.clone()) });
-    let view = DryRunView { verdict: Some(part.assess(&candidate).await?.verdict), ..view };
+    let view = DryRunView { verdict: Some(part.policies.assess(&candidate).await?.verdict), ..view };
     if !query.dry_run {
         return Ok(view);
     }

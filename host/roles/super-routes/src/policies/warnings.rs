@@ -47,5 +47,5 @@ pub async fn warnings(
 pub(super) async fn assess_stored(app: &App, slot: Slot, digest: Digest) -> Result<Assessment, Problem> {
     let candidate = app.part.policies.candidate(digest).await.filter(|candidate| candidate.row.slot == slot);
     let candidate = candidate.ok_or_else(|| Problem::of(Code::UnknownPolicy))?;
-    Ok(app.part.assess(&candidate).await?)
+    Ok(app.part.policies.assess(&candidate).await?)
 }

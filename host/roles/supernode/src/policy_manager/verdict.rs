@@ -15,7 +15,8 @@ use policy::{PreparedPolicy, Purpose};
 use tokio::task::spawn_blocking;
 
 use self::rehearsal::Material;
-use super::{PolicyError, PolicyManager};
+use super::{GroupError, PolicyError, PolicyManager};
+use crate::checks::WeakChecker;
 
 /// How long a verdict waits for this super's compiler. Another super may have staged the policy a moment ago.
 const COMPILER_WAIT: Duration = Duration::from_secs(5);
@@ -51,9 +52,14 @@ impl PolicyManager {
         })
     }
 
-    /// The verdict without the trials of a check, which [`SuperPart::assess`](crate::SuperPart::assess) adds. They
-    /// make no edit of a config file wait.
-    pub(crate) async fn assess(&self, candidate: &Candidate) -> Result<Assessment, PolicyError> {
+    /// Lets this checker try the candidates for the check slot.
+    pub(crate) fn set_checker(&self, checker: WeakChecker) {
+        *self.inner.checker.lock() = checker;
+    }
+
+    /// What speaks against activating a policy now.
+    pub async fn assess(&self, candidate: &Candidate) -> Result<Assessment, PolicyError> {
+        let _permit = self.inner.assessing.acquire().await.map_err(|_| PolicyError::Compiler)?;
         let mut assessment = self.rehearse(candidate).await?;
         assessment.verdict.concerns.extend(self.inner.group.read(|state| concerns_of_slot(state, candidate)));
         Ok(assessment)
@@ -65,9 +71,11 @@ impl PolicyManager {
             let concerns = vec![PolicyConcern::new(ConcernKind::NoResult, text)];
             return Ok(Assessment { verdict: PolicyVerdict { concerns }, rehearsed: None });
         };
-        // Supers store no replies of services, so a check has nothing to run on.
+        // Supers store no replies of services, so a check is tried on a few members.
         if candidate.row.slot == Slot::Check {
-            return Ok(Assessment::default());
+            let checker = self.inner.checker.lock().upgrade().ok_or(PolicyError::Group(GroupError::Stopped))?;
+            let concerns = Vec::from_iter(Box::pin(checker.concern(&policy, &candidate.row.config)).await);
+            return Ok(Assessment { verdict: PolicyVerdict { concerns }, rehearsed: None });
         }
 
         // The run can take seconds. It has its own task, so that it does not keep the store of a stopped super open.

@@ -19,6 +19,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::publicity::PublicityOptions;
 use commands::options::values::reason;
 use commands::text::{note, pairs, sentences};
+use kernel::Feature;
 use kernel::base::limits::NOTICE_ROUNDS;
 use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
@@ -128,12 +129,17 @@ impl Apply {
             return output.print(&answer(&plans, None), |_| text + "nothing was changed\n");
         }
 
+        // A policy of the file that is scheduled already keeps its round, because owners have been told of it.
+        let changes: Vec<&SlotPlan> = plans.iter().filter(|plan| plan.state == SlotState::Differs).collect();
+        if changes.len() > 1 && api.cluster_has(Feature::JointActivation).await? == Some(false) {
+            let message = "nothing was changed, because not all supers can change several slots at once";
+            return Err(Failure::new(message, "upgrade all supers, or change one slot at a time"));
+        }
+
         self.confirm.preview(output, &text)?;
         let has_concerns = plans.iter().any(|plan| shown_verdict(plan).needs_confirmation());
         self.confirm.ask(if has_concerns { "Apply the file despite the warning?" } else { "Apply the file?" })?;
 
-        // A policy of the file that is scheduled already moves too, so that all of them begin in one round.
-        let changes: Vec<&SlotPlan> = plans.iter().filter(|plan| plan.state != SlotState::Unchanged).collect();
         let (staged, staging_time) = Box::pin(self.stage(api, &changes)).await?;
         require_approvals(&staged)?;
 

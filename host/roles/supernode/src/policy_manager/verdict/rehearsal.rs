@@ -10,7 +10,7 @@ use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Poli
 use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, Rehearsal};
-use kernel::{Command, Digest, State};
+use kernel::{Command, Digest, RoundId, State};
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use store::{Store, StoreError};
 
@@ -20,6 +20,9 @@ use crate::round_keys::RoundKeys;
 
 /// A timeout may come from a busy machine, so the last round is tried this often.
 const ATTEMPTS: usize = 3;
+
+/// A suspect round says little about a policy, so the rehearsal looks this many rounds back for another.
+const SEARCHED_ROUNDS: u64 = 20;
 
 /// What a rehearsal needs from the state and from history.
 pub(super) enum Material {
@@ -33,7 +36,7 @@ pub(super) struct Rounds {
     digest: Digest,
     /// A copy that has the candidate.
     state: State,
-    /// `None` if history lacks the last settled round or that round had no members, as in a new cluster.
+    /// The latest round that was not suspect; `None` if history has none with members, as in a new cluster.
     last_round: Option<Rehearsal>,
 }
 
@@ -65,10 +68,16 @@ fn gather_last_round(
     state: &State,
     policy: Digest,
 ) -> Result<Option<Rehearsal>, StoreError> {
-    let round = state.meta.settled;
-    let (Some(record), Some(settle)) = (store.round(round)?, store.settlement(round)?) else { return Ok(None) };
-    let Some(keys) = RoundKeys::read(group, store, &record)? else { return Ok(None) };
-    Ok(Rehearsal::gather(state, policy, &settle.report, &keys.sorted))
+    let settled = state.meta.settled.0;
+    for round in (settled.saturating_sub(SEARCHED_ROUNDS)..=settled).rev().map(RoundId) {
+        let (Some(record), Some(settle)) = (store.round(round)?, store.settlement(round)?) else { break };
+        if settle.report.guard_result.is_suspect() {
+            continue;
+        }
+        let Some(keys) = RoundKeys::read(group, store, &record)? else { break };
+        return Ok(Rehearsal::gather(state, policy, &settle.report, &keys.sorted));
+    }
+    Ok(None)
 }
 
 fn gather_records(group: &Group, store: &Store) -> Result<Option<SigningRehearsal>, StoreError> {
@@ -94,7 +103,12 @@ impl Rounds {
         let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
 
         let found = match &self.last_round {
-            Some(round) => run_last_round(round, policy, watched.has_paid.load(Ordering::Relaxed)),
+            Some(round) => run_last_round(round, policy),
+            None if !classes.is_empty() => {
+                let text =
+                    "the policy was not tried on your nodes, because no recent round has trusted results for them";
+                Some(PolicyConcern::new(ConcernKind::NoResult, text))
+            }
             None if watched.has_answered.load(Ordering::Relaxed) => None,
             None => Some(timed_out()),
         };
@@ -125,8 +139,7 @@ impl Rounds {
     }
 }
 
-/// `pays_synthetic` is whether the policy has paid any synthetic member.
-fn run_last_round(round: &Rehearsal, policy: &dyn Policy, pays_synthetic: bool) -> Option<PolicyConcern> {
+fn run_last_round(round: &Rehearsal, policy: &dyn Policy) -> Option<PolicyConcern> {
     for _ in 0..ATTEMPTS {
         let watched = WatchedPolicy::new(policy);
         let Some(concern) = round.run(&watched) else {
@@ -139,8 +152,7 @@ fn run_last_round(round: &Rehearsal, policy: &dyn Policy, pays_synthetic: bool) 
         let kind = match concern {
             Concern::Fails(_) => ConcernKind::Faults,
             Concern::ExcludesMost { .. } => ConcernKind::ExcludesMost,
-            // A round in which no member could be paid says nothing about the policy, so the synthetic rounds decide.
-            Concern::PaysNobody { payable: 0 } if pays_synthetic => ConcernKind::Other,
+            // A round in which no member could be paid says nothing about the policy.
             Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
             Concern::PaysNobody { .. } => ConcernKind::PaysNobody,
         };
@@ -187,12 +199,11 @@ struct WatchedPolicy<'a> {
     policy: &'a dyn Policy,
     /// Whether any call has ended with a result or with a deterministic fault.
     has_answered: AtomicBool,
-    has_paid: AtomicBool,
 }
 
 impl<'a> WatchedPolicy<'a> {
     const fn new(policy: &'a dyn Policy) -> Self {
-        Self { policy, has_answered: AtomicBool::new(false), has_paid: AtomicBool::new(false) }
+        Self { policy, has_answered: AtomicBool::new(false) }
     }
 
     fn note<T>(&self, evaluation: Evaluation<T>) -> Evaluation<T> {
@@ -208,10 +219,7 @@ impl Policy for WatchedPolicy<'_> {
     }
 
     fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        let evaluation = self.policy.reward(call);
-        let pays = evaluation.result.as_ref().is_ok_and(|reward| reward.points.iter().any(|points| *points > 0));
-        self.has_paid.fetch_or(pays, Ordering::Relaxed);
-        self.note(evaluation)
+        self.note(self.policy.reward(call))
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {

@@ -70,12 +70,13 @@ function DryRun({ slot, policy }) {
   return html`<${Loaded} from=${result} label="Repeating the latest rounds with this policy…">${dryRunReport}<//>`;
 }
 
-const warningsOf = (verdict) => verdict.concerns.map((concern) => concern.text);
+/** A super of the previous release may answer at the same address, and sends no verdict. */
+const warningsOf = (verdict, plain) => verdict?.concerns.map((concern) => concern.text) ?? plain;
 
 /** The texts of the super's concerns. A failed read is no pass, but it must not block an urgent change either. */
 const readWarnings = (slot, policy) =>
   get(`v1/policies/${slot}/warnings?digest=${policy.digest}`).then(
-    ({ verdict }) => warningsOf(verdict),
+    ({ verdict, warnings }) => warningsOf(verdict, warnings),
     (error) => [`the policy was not checked: ${error.message}`],
   );
 
@@ -154,7 +155,7 @@ export const stage = (slot, active) => ({
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
         ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
-        ${warningsOf(candidate.verdict).map(warningParagraph)}
+        ${warningsOf(candidate.verdict, candidate.handover.warnings).map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config, isDeclaredPublic) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {

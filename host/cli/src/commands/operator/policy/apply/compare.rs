@@ -87,7 +87,10 @@ impl SlotPlan {
         let digest = field(&failure.digest);
         Err(Failure::new(
             format!("nothing was changed, because {}", field(&failure.summary(self.policy.slot))),
-            format!("correct the policy; to try it again as it is, run `pingward policy activate {digest}{options}`"),
+            format!(
+                "correct the policy; to try it again as it is, run `pingward policy activate {digest}{options}`. If \
+                     the cluster no longer stores it, use `pingward policy stage` with `--activate`"
+            ),
         ))
     }
 }
@@ -165,5 +168,7 @@ async fn shared_label(api: &ApiClient, policy: &FilePolicy, stored: &PolicyView)
 /// an earlier run has asked them to sign it. `None` if the cluster has no approvers.
 fn most_approved<'a, 'b>(matches: &'a [Match<'b>]) -> Option<&'a Match<'b>> {
     let signed = matches.iter().filter_map(|found| Some((found.stored.approvals.as_ref()?.signed.len(), found)));
+    // Anybody who may stage can give a component the name of a built-in policy, so only signatures vouch for it.
+    let signed = signed.filter(|(count, found)| *count > 0 || found.label != Some(Label::Name));
     signed.min_by_key(|(count, found)| (Reverse(*count), found.label.is_some())).map(|(_, found)| found)
 }
