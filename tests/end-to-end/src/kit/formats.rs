@@ -98,7 +98,11 @@ fn check_payout(format: &Path, site: &Site) {
     let now = get(&site.api, &format!("/v1/payouts/{name}/rows"));
     assert!(!was["rows"].as_array().unwrap().is_empty());
     assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");
-    assert_eq!(get(&site.api, "/v1/payouts")["total_points"], was["payout"]["points"]);
+
+    let rewards = get(&site.api, "/v1/rewards");
+    let paid_out: u64 = rewards["rewards"].as_array().unwrap().iter().map(|it| it["paid_out"].as_u64().unwrap()).sum();
+    assert_eq!(get(&site.api, "/v1/payouts")["total_points"], paid_out);
+    assert!(Some(paid_out) >= was["payout"]["points"].as_u64(), "{rewards}");
 }
 
 /// Starts the nodes of a format. They must give the stored answers, continue their work and pass audits.
@@ -108,7 +112,9 @@ pub fn check_format(number: u32) {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "");
     // The config must not change the stored settings.
-    site.edit_config(&format!("interval_ms = {}", super::stretched(500)), "interval_ms = 500");
+    let stored_settings = expected(&format, "settings")["settings"].take();
+    let interval = format!("interval_ms = {}", stored_settings["round.interval_ms"]);
+    site.edit_config(&format!("interval_ms = {}", super::stretched(500)), &interval);
     let running = start(&format, &site);
     // A payment can overwrite a stored value that differs from the derived one, so audit before it too.
     assert_audit_confirms(&site);
@@ -118,10 +124,11 @@ pub fn check_format(number: u32) {
     let bans = get(&site.api, "/v1/bans");
     assert!(contains_fields(&bans["bans"], &expected(&format, "bans")["bans"]), "{bans}");
     let settings = get(&site.api, "/v1/settings");
-    assert!(contains_fields(&settings["settings"], &expected(&format, "settings")["settings"]), "{settings}");
+    assert!(contains_fields(&settings["settings"], &stored_settings), "{settings}");
     if format.join("expected/outages.json").exists() {
-        let outages = get(&site.api, "/v1/outages?node=follower-2");
-        assert!(contains_fields(&outages, &expected(&format, "outages")), "{outages}");
+        let was = expected(&format, "outages");
+        let outages = get(&site.api, &format!("/v1/outages?node={}", was["outages"][0]["node"].as_str().unwrap()));
+        assert!(contains_fields(&outages, &was), "{outages}");
     }
     if format.join("expected/payout.json").exists() {
         check_payout(&format, &site);
