@@ -255,6 +255,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
             return None;
         }
         (Place::Field("Digests"), "check") | (Place::Field("From"), "cancelled") => DIGEST,
+        (Place::Field("ActivateAllBody"), "digests") => DIGEST,
         (Place::Field("ClaimPayload" | "TransferPayload"), "to") => KEY,
         (Place::Field(_), "node" | "nodes" | "author" | "keyid" | "leader" | "validator" | "collector" | "seed") => KEY,
         (

@@ -46,8 +46,8 @@ fn serve() -> String {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));
             let mut keys = query.split('&').map(|parameter| format!("{path}?{parameter}")).chain([path.into()]);
             let answer = keys.find_map(|key| answers.get(&key)).unwrap_or_else(|| panic!("no answer for {target}"));
-            // A stream of events is stored as a text, without its end mark.
-            let body = answer.as_str().map_or_else(|| answer.to_string(), |events| format!("{events}\0pingward-end\n"));
+            // A stream of events is stored as a text.
+            let body = answer.as_str().map_or_else(|| answer.to_string(), String::from);
             write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
         }
     });

@@ -104,6 +104,7 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
     let rows = json!({ "rows": [{ "id": "berlin", "url": "https://mirror.example.org/" }] });
     let mirror = rig.operate("PUT", "/v1/lists/others", &rows).await.ok()["changes"][0]["node"].clone();
     let planned = rig.read(&format!("/v1/nodes/{}/maintenance", id(2))).await["windows"][1]["start_ms"].clone();
+    let active = rig.read("/v1/policies").await["slots"]["reward"]["active"]["digest"].take();
     let about = Sample::new;
     let plain = |operation, body| about(operation, id(2), body);
     let why = || json!({ "reason": "asked" });
@@ -123,6 +124,7 @@ pub async fn samples(rig: &Rig) -> Vec<Sample> {
         plain("withdraw_endpoint", why()),
         plain("accept_round", why()),
         plain("accept_policy", why()),
+        plain("activate_all", json!({ "digests": [active] })),
         plain("begin", why()),
         plain("set_page", json!({ "title": "Mirrors" })),
         plain("set", json!({ "settings": { "round.interval_ms": 5_000 } })),

@@ -123,14 +123,11 @@ async fn policies() -> Scene {
     let upload = |config: &str| json!({ "builtin": builtin::BAN.name, "config": config });
     let digest = Digest::of_policy(Digest::of(builtin::BAN.component), Digest::of(b"{}")).to_string();
     let policy = rig.payload(&json!({ "slot": "ban", "policy": digest }));
-    // The sample of a change with a preview must also succeed without the samples before it.
-    let active = rig.read("/v1/policies").await["slots"]["reward"]["active"]["digest"].take();
     let change = rig.payload(&json!({ "request": request["number"], "change": request["change"] }));
     let samples = vec![
         plain("stage", upload("{}")).with_other_body(upload(r#"{"ban":30}"#)),
         plain("approve_policy", json!(sign::<ApprovalPayload>(&[61, 62], &policy))).with_repeat(Repeat::Harmless),
         plain("activate", json!({ "digest": digest })),
-        plain("activate_all", json!({ "digests": [active] })),
         plain("approve_change", json!(sign::<ChangeApprovalPayload>(&[61, 62], &change))).with_repeat(Repeat::Harmless),
         plain("set_approvers", json!(sign::<ApproversPayload>(&[62, 63], &rig.payload(&list(2, 3))))),
         plain("reset_approvers", json!({ "reason": "the keys are lost" })),
