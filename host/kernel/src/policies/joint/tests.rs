@@ -1,9 +1,7 @@
 use super::*;
 use crate::policies::interface::Slot;
-use crate::replay::shadow::Shadow;
-use crate::testing::{self, NativePolicy};
 use crate::transcripts::world::{SimulatedRound, World, policy};
-use crate::{ClusterEvent, Command, Feature, FeatureLevel, Operation, Settings};
+use crate::{ClusterEvent, Feature, FeatureLevel, Operation, Settings};
 
 const PAY: &str = "flat:5";
 const BAN: &str = "row:3,5";
@@ -104,26 +102,4 @@ fn an_earlier_level_rejects_it() {
     world.stage(PAY, true).reply.unwrap();
     assert!(world.operate("", activation(&[PAY], None, false)).reply.is_err());
     assert_eq!(scheduled_rounds(&world), [None, None]);
-}
-
-#[test]
-fn a_shadow_keeps_its_own_policy_and_follows_the_other_slot() {
-    let mut world = world(&["flat", "strikes"]);
-    world.stage("lenient", true).reply.unwrap();
-    let own = policy("lenient");
-    let mut shadow = Shadow::begin(world.state.clone(), Slot::Ban, own, &world.state.policies[&own]);
-    let [ban, reward] = ["lenient", "flat"].map(NativePolicy::parse);
-
-    let mut command = testing::operate(activation(&[PAY, BAN], None, true), "", world.now_ms);
-    for _ in 0..2 {
-        world.apply(command.clone()).reply.unwrap();
-        shadow.apply_entry(world.state.meta.applied, &command, &mut |inputs| {
-            inputs.run(Some(&ban), Some(&reward), "native").0
-        });
-        world.now_ms += world.state.meta.settings.interval_ms;
-        command = Command::Settle(world.settlement(&SimulatedRound::default()).into());
-    }
-
-    assert_eq!(active(&world), [Some(policy(PAY)), Some(policy(BAN))]);
-    assert!(shadow.policies().eq([policy(PAY), own]));
 }

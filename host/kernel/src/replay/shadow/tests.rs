@@ -408,3 +408,26 @@ fn a_timeout_and_an_acceptance_are_no_differences_of_the_active_policy() {
 
     assert_eq!(cluster.shadow.tally().differing_members, 0);
 }
+
+#[test]
+fn a_shadow_keeps_its_own_policy_and_follows_the_other_slot() {
+    let mut cluster = ShadowedCluster::new(&["flat", "strikes"], "lenient", &[]);
+    let [pay, ban] = ["flat:5", "row:3,5"].map(|name| {
+        cluster.world.stage(name, true).reply.unwrap();
+        cluster.policies.insert(policy(name), NativePolicy::parse(name));
+        policy(name)
+    });
+    let (state, own) = (&cluster.world.state, policy("lenient"));
+    cluster.shadow = Shadow::begin(state.clone(), Slot::Ban, own, &state.policies[&own]);
+    cluster.index = state.meta.applied;
+
+    let activation = crate::Operation::ActivateAll { policies: vec![pay, ban], round: None, emergency: true };
+    cluster.apply(testing::operate(activation, "", cluster.world.now_ms));
+    cluster.world.now_ms += cluster.world.state.meta.settings.interval_ms;
+    let settlement = cluster.world.settlement(&SimulatedRound::default());
+    cluster.apply(Command::Settle(settlement.into()));
+
+    let active = [Slot::Reward, Slot::Ban].map(|slot| cluster.world.state.slot(slot).row.active);
+    assert_eq!(active, [Some(pay), Some(ban)]);
+    assert!(cluster.shadow.policies().eq([pay, own]));
+}
