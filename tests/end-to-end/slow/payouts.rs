@@ -130,7 +130,7 @@ fn change_the_address_during_the_question(lab: &mut Lab, address: &str) {
 fn return_and_pay_again(lab: &mut Lab, points: i64) {
     let command = format!("pingward payout return 2027-02 {SOLO_ADDRESS} --token-file admin.token --yes");
     assert_eq!([points, 0], [(); 2].map(|()| number(&lab.json(&command)["returned"]["points"])));
-    assert!(!lab.run("pingward payout export 2027-02").contains(SOLO_ADDRESS));
+    assert!(!lab.run("pingward payout export 2027-02 --token-file admin.token").contains(SOLO_ADDRESS));
     change_the_address_during_the_question(lab, "+4915112345678");
     let closed_ms = number(&lab.json("pingward payout show 2027-02")["payout"]["time_ms"]);
     let until = format!("$(date -u -d @{} +%FT%TZ)", closed_ms / 1_000 + 1);
@@ -139,7 +139,7 @@ fn return_and_pay_again(lab: &mut Lab, points: i64) {
     let close = format!("{close} --after 2027-02 --yes");
     lab.wait_for(&close, |_| true);
     let line = json!({ "address": "+4915112345678", "points": points, "nodes": 1, "amount": (2 * points).to_string() });
-    assert_eq!(lab.json("pingward payout export 2027-03 --format json"), json!([line]));
+    assert_eq!(lab.json("pingward payout export 2027-03 --token-file admin.token --format json"), json!([line]));
     assert_eq!(lab.json("pingward earnings solo")["total"]["points"], points);
 }
 
@@ -157,7 +157,8 @@ fn every_point_is_paid_out_once_although_the_leader_is_killed() {
     assert_eq!(lab.json("pingward earnings --owner owner.key --tz Asia/Kolkata")["total"]["points"], home);
     assert_eq!(lab.json("pingward payout list")["total_points"], home + solo);
 
-    let export = "pingward payout export 2027-02 --cumulative --format merkle --out-file tree.json";
+    let export =
+        "pingward payout export 2027-02 --token-file admin.token --cumulative --format merkle --out-file tree.json";
     lab.misused(export, "--earlier-budget 2027-01=TOKENS");
     let earlier = lab.json("pingward payout show 2027-01")["payout"]["points"].take();
     let export = format!("{export} --rate 1 --decimals 0 --earlier-budget 2027-01={earlier}");

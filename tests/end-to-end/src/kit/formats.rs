@@ -105,16 +105,26 @@ fn check_payout(format: &Path, site: &Site) {
     assert!(Some(paid_out) >= was["payout"]["points"].as_u64(), "{rewards}");
 }
 
+/// A super whose config has the keys that the earlier one may have had. Leaving one out would reset that setting.
+fn site_with_settings(parent: &Path, settings: &Value) -> Site {
+    let mut more = format!("ping_timeout_ms = {}\n", settings["round.ping_timeout_ms"]);
+    if let Some(rounds) = settings.get("statements.rounds") {
+        more += &format!("[statements]\nrounds = {rounds}\n");
+    }
+
+    let site = Site::of_super(parent, "super-1", 500, &more);
+    let interval = format!("interval_ms = {}", settings["round.interval_ms"]);
+    site.edit_config(&format!("interval_ms = {}", super::stretched(500)), &interval);
+    site
+}
+
 /// Starts the nodes of a format. They must give the stored answers, continue their work and pass audits.
 pub fn check_format(number: u32) {
     eprintln!("checking format {number}");
     let format = formats_folder().join(number.to_string());
     let folder = tempfile::tempdir().unwrap();
-    let site = Site::of_super(folder.path(), "super-1", 500, "");
-    // The config must not change the stored settings.
     let stored_settings = expected(&format, "settings")["settings"].take();
-    let interval = format!("interval_ms = {}", stored_settings["round.interval_ms"]);
-    site.edit_config(&format!("interval_ms = {}", super::stretched(500)), &interval);
+    let site = site_with_settings(folder.path(), &stored_settings);
     let running = start(&format, &site);
     // A payment can overwrite a stored value that differs from the derived one, so audit before it too.
     assert_audit_confirms(&site);
