@@ -99,10 +99,11 @@ fn check_payout(format: &Path, site: &Site) {
     assert!(!was["rows"].as_array().unwrap().is_empty());
     assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");
 
-    let rewards = get(&site.api, "/v1/rewards");
-    let paid_out: u64 = rewards["rewards"].as_array().unwrap().iter().map(|it| it["paid_out"].as_u64().unwrap()).sum();
-    assert_eq!(get(&site.api, "/v1/payouts")["total_points"], paid_out);
-    assert!(Some(paid_out) >= was["payout"]["points"].as_u64(), "{rewards}");
+    let list = get(&site.api, "/v1/payouts");
+    let payouts = list["payouts"].as_array().unwrap();
+    assert!(payouts.iter().any(|payout| contains_fields(payout, &was["payout"])), "{list}");
+    let kept = payouts.iter().map(|it| it["points"].as_u64().unwrap() - it["returned"]["points"].as_u64().unwrap());
+    assert_eq!(list["total_points"], kept.sum::<u64>());
 }
 
 /// A super whose config has the keys that the earlier one may have had. Leaving one out would reset that setting.
