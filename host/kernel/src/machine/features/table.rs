@@ -404,6 +404,10 @@ features! {
     SafeDefaults = 15,
     /// One operation activates policies in several slots, all or none.
     JointActivation = 15,
+    /// Reports have a column for each name of `readings.names`, which reward and ban policies can request.
+    Readings = 15,
+    /// A restore gives the earlier incarnation an end, and an admin can reopen one of its validator sets.
+    IncarnationEnds = 15,
 }
 
 #[cfg(test)]
