@@ -6,7 +6,7 @@
 //!
 //! Read it in this order:
 //!
-//! 1. [`base`] has the basic types.
+//! 1. [`base`] has the basic types, and [`readings`] those of the numbers that followers report.
 //! 2. [`machine`] has the commands of the replicated log, the state, and `State::apply`.
 //! 3. `apply` calls the rules of each subject: [`members`], [`supers`], [`settlement`], [`points`], [`policies`],
 //!    [`operator`], [`checks`], [`signed_requests`] and [`records`]. Each of them adds rows and methods to `State`, so they import each other.
@@ -33,6 +33,7 @@ pub mod members;
 pub mod operator;
 pub mod points;
 pub mod policies;
+pub mod readings;
 pub mod records;
 pub mod replay;
 pub mod round;

@@ -1,7 +1,8 @@
 //! Cluster settings. `State` contains one set for the whole cluster, with a version. The config file of the first super
 //! sets the initial values, and commands change them. See `protocol.md#settings`.
 //!
-//! Each key is one row of the table below. Only `accept_versions` is not in the table, because its value is a text.
+//! Each key is one row of the table below. Only `accept_versions` and `readings.names` are not in the table, because their
+//! values are texts.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -15,6 +16,7 @@ use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::AdmissionMode;
 use crate::points::address::ADDRESS_FORMS;
 use crate::policies::interface::{FaultKind, LimitSettings};
+use crate::readings::ReadingNames;
 use crate::{Feature, VersionRange};
 
 mod encoding;
@@ -108,6 +110,8 @@ macro_rules! settings {
             $(#[doc = $doc] pub $field: u64,)*
             /// Protocol versions that are accepted: `accept_versions` of `[cluster]`.
             pub accept_versions: VersionRange,
+            /// `readings.names`. [`State::reading_names`](crate::State::reading_names) has those that apply.
+            pub reading_names: ReadingNames,
         }
 
         impl Settings {
@@ -129,7 +133,7 @@ macro_rules! settings {
 
             /// The defaults, for rounds of the default length.
             pub fn of_new_cluster() -> Self {
-                Self { $($field: $default,)* accept_versions: default_versions() }
+                Self { $($field: $default,)* accept_versions: default_versions(), reading_names: ReadingNames::default() }
             }
 
             /// The value of a key; `None` if the key is unknown.
@@ -158,6 +162,7 @@ macro_rules! settings {
                 Self {
                     $($field: unstored(settings!(@purpose $(Purpose::$purpose $((FaultKind::$fault))?)?), $default),)*
                     accept_versions: default_versions(),
+                    reading_names: ReadingNames::default(),
                 }
             }
         }
@@ -293,9 +298,20 @@ impl fmt::Display for SettingError {
 impl core::error::Error for SettingError {}
 
 impl Settings {
-    /// Name of the only key whose value is a text.
     pub const ACCEPT_VERSIONS: &'static str = "cluster.accept_versions";
     pub const ADMISSION: &'static str = "cluster.admission";
+    pub const READING_NAMES: &'static str = "readings.names";
+    /// The meaning of `readings.names`, like [`SettingKey::doc`].
+    pub const READING_NAMES_DOC: &'static str = "names of the readings that supers keep from pongs; at most 8";
+
+    /// The feature that introduced a key; `None` if the key is unknown.
+    pub(crate) fn feature_of(name: &str) -> Option<Feature> {
+        match name {
+            Self::ACCEPT_VERSIONS => Some(Feature::Original),
+            Self::READING_NAMES => Some(Feature::Readings),
+            _ => Self::KEYS.iter().find(|key| key.name == name).map(SettingKey::feature),
+        }
+    }
 
     pub(crate) fn keys_for(purpose: Purpose) -> impl Iterator<Item = &'static SettingKey> {
         Self::KEYS.iter().filter(move |key| key.purpose == Some(purpose))
@@ -313,6 +329,7 @@ impl Settings {
     pub fn entries(&self) -> Vec<(&'static str, String)> {
         let mut all: Vec<_> =
             Self::KEYS.iter().map(|key| (key.name, key.text(self.number(key.name).unwrap_or(key.default)))).collect();
+        all.push((Self::READING_NAMES, self.reading_names.to_string()));
         all.push((Self::ACCEPT_VERSIONS, self.accept_versions.to_string()));
         all
     }
@@ -355,6 +372,12 @@ impl Settings {
             self.accept_versions = value.parse().map_err(|_| expected())?;
             return Ok(());
         }
+        if name == Self::READING_NAMES {
+            self.reading_names = value.parse::<ReadingNames>().map_err(|error| SettingError::Type {
+                expected: alloc::format!("names with commas between them, such as `temp,pm25`, but {error}"),
+            })?;
+            return Ok(());
+        }
 
         let key = Self::KEYS.iter().find(|key| key.name == name).ok_or_else(|| Self::unknown(name))?;
         let number = key.parse(value)?;
@@ -387,7 +410,8 @@ impl Settings {
     }
 
     fn unknown(name: &str) -> SettingError {
-        let near = crate::nearest(name, Self::KEYS.iter().map(|key| key.name)).map(Into::into);
+        let near =
+            crate::nearest(name, Self::KEYS.iter().map(|key| key.name).chain([Self::READING_NAMES])).map(Into::into);
         SettingError::Unknown { near }
     }
 

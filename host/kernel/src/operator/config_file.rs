@@ -274,10 +274,7 @@ impl State {
     /// A super of a later release may report settings or slots that not all supers know.
     fn has_file_key(&self, key: &FileKey) -> bool {
         match key {
-            FileKey::Setting(name) => {
-                name == Settings::ACCEPT_VERSIONS
-                    || Settings::KEYS.iter().any(|known| known.name == name && self.has(known.feature()))
-            }
+            FileKey::Setting(name) => Settings::feature_of(name).is_some_and(|feature| self.has(feature)),
             // Every super that reads reports knows the slots that are older than reports.
             FileKey::Policy(slot) => slot.feature() < Feature::ConfigFileReports || self.has(slot.feature()),
         }

@@ -228,6 +228,7 @@ impl Report {
             guard_result: self.guard_result,
             checks: checks.map(Box::new),
             excuses: None,
+            readings: self.readings.select(queue.len(), |at| *old_positions.get(at)?),
         };
 
         for (at, old) in old_positions.iter().enumerate() {

@@ -30,6 +30,7 @@ use crate::base::limits::SEATS;
 use crate::checks::common_cause::Evidence;
 use crate::checks::report::CheckReport;
 use crate::checks::result::CheckOutcome;
+use crate::readings::ReadingColumns;
 use crate::{Feature, FeatureLevel, NodeId, Seat, State, legacy};
 
 mod positions;
@@ -86,6 +87,7 @@ pub fn merge_without(
         guard_result: GuardResult::default(),
         checks: CheckReport::merge(state, open.base, &partials, |at| positions.to_base(at)).map(Box::new),
         excuses: None,
+        readings: ReadingColumns::missing(state.reading_names(), len),
     };
     let all_pings = merge_pings(&mut report, state, &partials, &positions, grace_rounds);
     for partial in &partials {

@@ -70,6 +70,7 @@ pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 use crate::checks::CheckMode;
 use crate::checks::report::CheckReport;
 use crate::policies::interface::presence;
+use crate::readings::ReadingColumns;
 use crate::{RoundId, Seat, Term};
 
 /// Whether a member was up in a round. Unknown must never be treated as down.
@@ -378,6 +379,9 @@ pub struct Report {
     /// `None` if no member has one, and below feature level 7.
     #[n(12)]
     pub excuses: Option<blame::Excuses>,
+    /// One column for each name of `readings.names`. A member's values are from the same pong as its `data`.
+    #[n(13)]
+    pub readings: ReadingColumns,
 }
 
 impl Report {
@@ -398,6 +402,7 @@ impl Report {
             && self.pinged.len() == len
             && self.answered.len() == len
             && self.data.len() == len
+            && self.readings.is_well_formed(len)
             && self.return_requests.is_well_formed(len)
             && self.seats.iter().all(|seat| seat.rtt.is_empty() || seat.rtt.len() == len)
             && self.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))

@@ -34,6 +34,7 @@ use futures_util::future::try_join_all;
 use kernel::base::random::Random;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
+use kernel::readings::Reported;
 use kernel::{ClusterId, NodeId, ProtocolVersion, RoundId};
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
@@ -248,6 +249,7 @@ pub struct RejectionInfo {
 #[derive(Debug, Default)]
 pub struct FollowerFaults {
     current: watch::Sender<Faults>,
+    reported: Mutex<Option<Reported>>,
 }
 
 /// The faults of [`FollowerFaults`].
@@ -271,6 +273,17 @@ impl FollowerFaults {
 
     pub fn current(&self) -> Faults {
         *self.current.borrow()
+    }
+
+    /// Changes the `data` and the readings of all further pongs. They replace the uptime, and the output of a health
+    /// command. At first, `data` is 0 and there are no readings.
+    pub fn change_reported(&self, change: impl FnOnce(&mut Reported)) {
+        change(self.reported.lock().get_or_insert_default());
+    }
+
+    /// `None` until [`Self::change_reported`] is called.
+    pub fn reported(&self) -> Option<Reported> {
+        self.reported.lock().clone()
     }
 
     /// Waits until the `offline` fault has this value.

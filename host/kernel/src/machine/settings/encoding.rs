@@ -4,11 +4,15 @@
 //! releases therefore store the same bytes. That value is the default, except for a key that keeps data private. So only
 //! the default of such a key may change.
 
+use alloc::string::ToString;
+
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{SettingKey, Settings};
 use crate::Feature;
 
+/// Position of `readings.names`, as text.
+const READING_NAMES_POSITION: u64 = 60;
 /// Position of `accept_versions`, which is the last one.
 const VERSIONS_POSITION: u64 = 100;
 
@@ -22,6 +26,10 @@ impl<C> Encode<C> for Settings {
     fn encode<W: encode::Write>(&self, e: &mut Encoder<W>, _: &mut C) -> Result<(), encode::Error<W::Error>> {
         e.array(VERSIONS_POSITION + 1)?;
         for position in 0..VERSIONS_POSITION {
+            if position == READING_NAMES_POSITION && !self.reading_names.is_empty() {
+                e.str(&self.reading_names.to_string())?;
+                continue;
+            }
             e.encode(SettingKey::at(position).and_then(|key| {
                 self.number(key.name).filter(|value| key.feature() == Feature::Original || *value != key.unstored())
             }))?;
@@ -38,6 +46,11 @@ impl<'b, C> Decode<'b, C> for Settings {
 
         let mut settings = Self::default();
         for position in 0..VERSIONS_POSITION {
+            if position == READING_NAMES_POSITION {
+                let names = d.decode::<Option<&str>>()?.unwrap_or_default().parse();
+                settings.reading_names = names.map_err(|_| decode::Error::message("invalid names of readings"))?;
+                continue;
+            }
             let field = SettingKey::at(position).and_then(|key| settings.number_mut(key.name));
             if let (Some(field), Some(value)) = (field, d.decode::<Option<u64>>()?) {
                 *field = value;
@@ -57,8 +70,8 @@ mod tests {
 
     #[test]
     fn positions_and_names_are_unique() {
-        let mut positions = BTreeSet::new();
-        let mut names = BTreeSet::from([Settings::ACCEPT_VERSIONS]);
+        let mut positions = BTreeSet::from([READING_NAMES_POSITION]);
+        let mut names = BTreeSet::from([Settings::ACCEPT_VERSIONS, Settings::READING_NAMES]);
         for key in Settings::KEYS {
             assert!(key.position < VERSIONS_POSITION, "{} would not be stored", key.name);
             assert!(positions.insert(key.position), "{} has the position of another key", key.name);
@@ -79,6 +92,14 @@ mod tests {
         };
         assert_eq!(stored(&Settings::default()), ([None, None], ["open".into(), "false".into()]));
         assert_eq!(stored(&Settings::of_new_cluster()), ([Some(2), Some(1)], ["local".into(), "true".into()]));
+    }
+
+    #[test]
+    fn the_names_of_readings_survive_the_stored_form() {
+        let mut settings = Settings::default();
+        settings.set("readings.names", "temp, pm25").unwrap();
+        let read = decode::<Settings>(&minicbor::to_vec(&settings).unwrap()).unwrap();
+        assert_eq!(read.value("readings.names").unwrap(), "temp,pm25");
     }
 
     #[test]

@@ -30,8 +30,8 @@ impl State {
         let refused = |key: &str, error| Rejection::Setting { key: key.to_string(), error };
         for change in changes {
             // A super of an earlier release refuses a key that it does not know, so all others must refuse it too.
-            let key = Settings::KEYS.iter().find(|key| key.name == change.key);
-            if key.is_some_and(|key| !self.has(key.feature())) && self.only_super().is_none() {
+            let feature = Settings::feature_of(&change.key);
+            if feature.is_some_and(|feature| !self.has(feature)) && self.only_super().is_none() {
                 let text = "not all supers know this setting; upgrade them first".into();
                 return Err(refused(&change.key, SettingError::Conflict { text }));
             }

@@ -1,5 +1,6 @@
 //! The extra columns that a policy may request by name.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::labels::{Groups, LabelColumn};
@@ -7,6 +8,7 @@ use super::table;
 use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
 use crate::policies::interface::{Description, presence};
+use crate::readings::MISSING;
 use crate::round::{Presence, Report, rtt_us};
 use crate::{Feature, Seat, State};
 
@@ -20,6 +22,8 @@ pub enum Extra {
     LastBanMs,
     LastBanEndMs,
     Label(LabelColumn),
+    /// The reading of this name.
+    Reading(String),
 }
 
 /// A column with observations of the round.
@@ -62,8 +66,18 @@ impl Extra {
                 let labels: Vec<_> = members.map(|member| member.label(&column.key)).collect();
                 column.values(&labels, state.meta.level)
             }
+            Self::Reading(name) => {
+                let column = report.readings.column(name).unwrap_or_default();
+                let values = (0..report.len()).map(|at| column.get(at).filter(|_| is_visible(report, at)));
+                values.map(|value| value.copied().unwrap_or(MISSING)).collect()
+            }
         }
     }
+}
+
+/// In a suspect round, members that are not up have no observations.
+fn is_visible(report: &Report, at: usize) -> bool {
+    !report.guard_result.is_suspect() || report.presence(at) == Presence::Up
 }
 
 fn signed(ms: u64) -> i64 {
@@ -74,6 +88,11 @@ impl Description {
     /// The extra columns that the policy requests.
     pub fn columns(&self) -> impl Iterator<Item = Extra> {
         self.extra.iter().filter_map(|name| Extra::parse(name))
+    }
+
+    /// The names of the readings among those columns.
+    pub fn readings(&self) -> impl Iterator<Item = String> {
+        self.columns().filter_map(|column| if let Extra::Reading(name) = column { Some(name) } else { None })
     }
 
     /// The features of those columns.
@@ -118,10 +137,8 @@ impl Observed {
         }
     }
 
-    /// In a suspect round, members that are not up have no observations.
     fn values(self, report: &Report) -> Vec<i64> {
-        let suspect = report.guard_result.is_suspect();
-        let visible = |at: usize| self.value(report, at).filter(|_| !suspect || report.presence(at) == Presence::Up);
+        let visible = |at: usize| self.value(report, at).filter(|_| is_visible(report, at));
         (0..report.len()).map(|at| visible(at).unwrap_or_else(|| self.missing())).collect()
     }
 

@@ -1,8 +1,10 @@
 //! The table of the extra columns, each with its feature. A name is valid only if it matches a row.
 
+use alloc::string::String;
+
 use super::extra::{CheckField, Extra, Observed};
 use super::labels::LabelColumn;
-use crate::{Feature, Seat};
+use crate::{Feature, Seat, readings};
 
 const NAME_BYTES: usize = 4_096;
 
@@ -20,6 +22,8 @@ enum Form {
     PerSeat(fn(Seat) -> Observed),
     /// The function reads the rest of the name, from the place of `KEY` on.
     PerLabel(fn(&str) -> Option<LabelColumn>),
+    /// `NAME` in the row's name stands for the name of a reading.
+    PerReading(fn(String) -> Extra),
 }
 
 macro_rules! columns {
@@ -69,6 +73,8 @@ columns! {
         "length of the last ban by a policy that the member has served, ms; 0 = none";
     "member.last-ban-end-ms", LastBans, Fixed(Extra::LastBanEndMs),
         "when the member returned from that ban, ms since 1970; 0 = none";
+    "reading.NAME", Readings, PerReading(Extra::Reading),
+        "that reading in millionths; the lowest 64-bit number if it is missing or beyond ±9,000,000,000";
 }
 
 impl Row {
@@ -85,6 +91,10 @@ impl Row {
             Form::PerLabel(column) => {
                 let (prefix, _) = self.name.split_once("KEY")?;
                 column(name.strip_prefix(prefix)?).map(Extra::Label)
+            }
+            Form::PerReading(column) => {
+                let reading = name.strip_prefix(self.name.strip_suffix("NAME")?)?;
+                readings::is_name(reading).then(|| column(reading.into()))
             }
         }
     }

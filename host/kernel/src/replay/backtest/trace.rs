@@ -230,6 +230,7 @@ impl TraceCluster {
             guard_result: GuardResult::default(),
             checks: None,
             excuses: None,
+            readings: crate::readings::ReadingColumns::default(),
         };
         report.guard_result = guard::evaluate(&report, state);
         report

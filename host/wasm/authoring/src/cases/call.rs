@@ -432,6 +432,7 @@ fn implied_column(name: &str, rows: &[&Row]) -> Vec<i64> {
             let mut owners = Groups::default();
             rows.iter().map(|row| if row.owner.is_empty() { 0 } else { owners.number_of(&row.owner) }).collect()
         }
+        Some(Extra::Reading(_)) => vec![kernel::readings::MISSING; rows.len()],
         Some(Extra::AwayMs) => rows.iter().map(|row| row.away_ms).collect(),
         Some(Extra::Label(column)) => {
             let labels: Vec<_> = rows.iter().map(|row| row.labels.0.get(&column.key)).collect();

@@ -276,6 +276,7 @@ impl SimulatedCluster {
                 .collect(),
             addresses: Vec::new(),
             excuses: None,
+            readings: kernel::readings::ReadingColumns::default(),
             return_requests: Bits::zeros(members),
             seats: vec![SeatReport::flawless(letters.iter().map(rtt).collect())],
             guard_result: GuardResult {

@@ -23,11 +23,12 @@ const PINNED: &[(&str, u32)] = &[
     ("number.KEY", 9),
     ("member.last-ban-ms", 14),
     ("member.last-ban-end-ms", 14),
+    ("reading.NAME", 15),
 ];
 
 /// A name that a policy can request from a row.
 fn example(row: &Row) -> String {
-    row.name.replace('N', "3").replace("KEY", "key").replace("VALUES", "a,b;c")
+    row.name.replace("NAME", "temp").replace('N', "3").replace("KEY", "key").replace("VALUES", "a,b;c")
 }
 
 fn names(is_wanted: impl Fn(&str) -> bool) -> BTreeSet<String> {
@@ -48,8 +49,16 @@ fn quoted_names<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item 
 
 /// The names in the code of an SDK, with the placeholders of the table.
 fn names_in_sdk(path: &str) -> BTreeSet<String> {
-    const PLACEHOLDERS: [(&str, &str); 6] =
-        [("=%s", "=VALUES"), ("%s", "KEY"), ("$", ""), ("{key}", "KEY"), ("{values}", "VALUES"), ("{seat}", "N")];
+    const PLACEHOLDERS: [(&str, &str); 8] = [
+        ("=%s", "=VALUES"),
+        ("%s", "KEY"),
+        ("$", ""),
+        ("{key}", "KEY"),
+        ("{values}", "VALUES"),
+        ("{seat}", "N"),
+        ("{name}", "NAME"),
+        ("reading.KEY", "reading.NAME"),
+    ];
 
     let text = read(path);
     let lines = text.lines().map(str::trim).take_while(|line| *line != "#[cfg(test)]");
@@ -97,8 +106,11 @@ fn the_sdks_name_the_columns_of_the_table() {
         ("plugins/sdk/src/extra.rs", names(is_of_member)),
         ("plugins/sdk-c/pingward.h", names(is_of_member)),
         ("plugins/sdk-js/pingward.js", names(is_of_member)),
-        // The types declare the columns of labels as functions, without their names.
-        ("plugins/sdk-js/pingward.d.ts", names(|name| is_of_member(name) && !name.contains("KEY"))),
+        // The types declare the columns of labels and readings as functions, without their names.
+        (
+            "plugins/sdk-js/pingward.d.ts",
+            names(|name| is_of_member(name) && !name.contains("KEY") && !name.contains("NAME")),
+        ),
     ] {
         assert_eq!(names_in_sdk(path), expected, "{path}");
     }
