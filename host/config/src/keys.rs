@@ -232,7 +232,7 @@ keys! {
         "the address that this follower's pongs report, for information only; empty = listen.rest";
     "follower.health_command" = [], FOLLOWER, HEALTH_COMMAND: Option<CommandLine> = types::COMMAND, in health.command,
         "program and arguments that test the service; runs in this file's folder. While it fails, the follower answers \
-         no pings. A whole number that it prints becomes the `data` of pongs";
+         no pings. A whole number that it prints becomes the `data` of pongs, and a flat JSON object their readings";
     "follower.health_interval_ms" = 5_000, FOLLOWER,
         HEALTH_INTERVAL: Duration = millis(100, 3_600_000), in health.interval,
         "pause between two runs of the health command, ms";
@@ -294,7 +294,7 @@ keys! {
         "show nodes' ip, port and address to everyone; false = to operators only";
     "rest.public_inputs" = false, SUPER, PUBLIC_INPUTS: bool = types::SWITCH, field public_inputs,
         "give everyone the components of policies and their inputs for all members, as `explain --reproduce` needs \
-         them; false = operators only. A request can take seconds of processor time";
+         them, and all readings; false = operators only. A request can take seconds of processor time";
     "rest.allowed_origins" = [], ALL, ALLOWED_ORIGINS: Vec<String> = types::ORIGINS, field allowed_origins,
         "origins whose web pages may read the public routes of this node in a browser, and submit records that their \
          authors have signed, such as \"https://dash.example.org\"; \"*\" = all. They can change nothing else";

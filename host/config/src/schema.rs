@@ -65,6 +65,8 @@ pub enum ListKind {
     /// A program and its arguments.
     Command,
     Notifications,
+    /// Names of readings.
+    Readings,
 }
 
 impl Kind {
@@ -113,6 +115,7 @@ impl ListKind {
             Self::Ports => "a list of ports and ranges, such as [443, \"8000-8999\"]",
             Self::Command => "a list of a program and its arguments, such as [\"./page.sh\", \"night\"]",
             Self::Notifications => "a list of kinds of notifications, such as [\"warning\", \"banned\"]",
+            Self::Readings => "a list of names, such as [\"temp\", \"pm25\"]",
         }
     }
 }
@@ -180,14 +183,18 @@ fn cluster_keys() -> impl Iterator<Item = ConfigKey> {
     let doc = "protocol versions of nodes that may connect";
     let versions = describe(Settings::ACCEPT_VERSIONS, Kind::Text(TextKind::Versions), default.to_string(), doc);
 
-    std::iter::once(versions).chain(Settings::KEYS.iter().map(move |key| {
+    let readings =
+        describe(Settings::READING_NAMES, Kind::List(ListKind::Readings), "[]".into(), Settings::READING_NAMES_DOC);
+
+    let numbers = Settings::KEYS.iter().map(move |key| {
         let kind = match key.words {
             [] if key.is_bool => Kind::Switch,
             [] => Kind::Setting(key),
             words => Kind::Text(TextKind::Word(words)),
         };
         describe(key.name, kind, key.text(key.default), key.doc)
-    }))
+    });
+    std::iter::once(versions).chain(numbers).chain([readings])
 }
 
 /// Each section with its description, in the order of the file.
@@ -198,6 +205,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("round", "the round: pings, turns, and when a round is suspect"),
     ("guard", "when disagreement of supers makes a round suspect, and when an operator must confirm a loss of members"),
     ("checks", "checks of the members' services: what they do, and what this super may dial"),
+    ("readings", "the numbers that followers report, and that policies can read"),
     ("guardrails", "limits on new members and on the decisions of policies"),
     ("policy_limits", "resource limits of a policy"),
     ("records", "users' records: how they are ordered and signed, and what a node stores"),

@@ -669,3 +669,14 @@ fn a_hook_that_init_writes_is_for_people_unless_the_user_chooses() {
     assert_eq!(audience(&[hook]), Audience::People);
     assert_eq!(audience(&[hook, ("notify.audience", "'programs'")]), Audience::Programs);
 }
+
+#[test]
+fn the_names_of_readings_are_a_list() {
+    let read = |names: &str| read(&format!("node.role = 'super'\nreadings.names = {names}"));
+    assert_eq!(read("['temp', 'pm25']").unwrap().settings.reading_names.to_string(), "temp,pm25");
+    assert!(read("[]").unwrap().settings.reading_names.is_empty());
+    for (names, why) in [("['a,b']", "begins with a letter"), ("['a', 'a']", "twice"), ("'temp'", "write a list")] {
+        let error = read(names).unwrap_err().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+}

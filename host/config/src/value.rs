@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use kernel::base::text::trim_copied;
 use kernel::members::is_printable;
-use kernel::{Settings, is_name};
+use kernel::{Settings, is_name, readings};
 use toml::Spanned;
 use toml::de::DeValue;
 
@@ -61,12 +61,13 @@ impl Value {
         if let Self::Switch(on) = self { Some(*on) } else { None }
     }
 
-    /// The value as `cluster set` takes it: like TOML, but without quotes.
+    /// The value as `cluster set` takes it: like TOML, but without quotes and brackets.
     pub fn to_bare_string(&self) -> String {
         match self {
             Self::Text(text) => text.clone(),
             Self::Word(_, word) => (*word).into(),
-            Self::Texts(_) | Self::Number(_) | Self::Switch(_) | Self::Json(_) => self.to_string(),
+            Self::Texts(texts) => texts.join(","),
+            Self::Number(_) | Self::Switch(_) | Self::Json(_) => self.to_string(),
         }
     }
 
@@ -226,6 +227,8 @@ fn read_entry(kind: ListKind, text: &str, message: impl Fn(&str) -> String) -> R
             Err(why) => Err(invalid(message("a port or a range of ports"), why)),
         },
         ListKind::Command => Ok(text.into()),
+        ListKind::Readings if readings::is_name(text) => Ok(text.into()),
+        ListKind::Readings => Err(invalid(message("a name"), readings::NAME_RULE)),
         ListKind::Notifications => parse_kind(text).map_err(|why| invalid(message("a kind"), why)),
     }
 }

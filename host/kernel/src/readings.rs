@@ -29,6 +29,10 @@ pub const BOUND: i64 = 9_000_000_000 * ONE;
 pub const MAX_NAMES: usize = 8;
 /// Most characters of a name.
 pub const NAME_CHARS: usize = 32;
+/// Most readings in a pong, including those that supers drop.
+pub const MAX_IN_PONG: usize = 64;
+/// Highest `guardrails.members` of a cluster with readings. Its settlement then fits the log, whatever followers send.
+pub const MAX_MEMBERS: u64 = 100_000;
 
 /// Whether a number of millionths is within the bounds. [`MISSING`] is not.
 pub const fn is_in_bounds(millionths: i64) -> bool {

@@ -213,6 +213,7 @@ pub fn partial_report(cluster: &ClusterId, open: OpenRound, seat: Seat, members:
         level: FeatureLevel::NEWEST,
         holdings_digest: None,
         checks: None,
+        readings: crate::readings::ReadingColumns::default(),
     }
 }
 

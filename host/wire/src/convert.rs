@@ -9,6 +9,7 @@ use kernel::members::admission::AdmissionError;
 use kernel::members::owner::maintenance::Window;
 use kernel::members::warning::{Warning, WarningCause};
 use kernel::members::{HelloRejection, is_printable};
+use kernel::readings::{self, ReadingNames, Readings};
 use kernel::round::Presence;
 use kernel::{ClusterId, Genesis, MemberStatus, NodeId, Points, ProtocolVersion, RoundId, Standing, Term};
 
@@ -56,6 +57,7 @@ fn try_read_follower_message(message: pb::FromFollower) -> Result<FromFollower, 
             nonce: pong.nonce,
             version: read_version(pong.version)?,
             data: pong.data,
+            readings: read_readings(&pong.readings)?,
             address: Printable.check(
                 pong.address,
                 PONG_ADDRESS_CHARS,
@@ -109,6 +111,15 @@ fn read_hello(hello: pb::Hello) -> Result<Hello, Malformed> {
     })
 }
 
+/// A name that no setting can have is dropped like any other name that supers do not keep.
+fn read_readings(all: &[pb::Reading]) -> Result<Readings, Malformed> {
+    if all.len() > readings::MAX_IN_PONG {
+        return Err(Malformed("too many readings"));
+    }
+    let named = all.iter().filter(|reading| readings::is_name(&reading.name));
+    Ok(named.map(|reading| (&reading.name, reading.millionths)).collect())
+}
+
 /// Writes a follower's message. `None` for [`FromFollower::Malformed`], which is never sent.
 pub fn write_follower_message(message: FromFollower) -> Option<pb::FromFollower> {
     let what = match message {
@@ -120,6 +131,11 @@ pub fn write_follower_message(message: FromFollower) -> Option<pb::FromFollower>
             version: Some(write_version(pong.version)),
             data: pong.data,
             address: pong.address,
+            readings: pong
+                .readings
+                .iter()
+                .map(|(name, millionths)| pb::Reading { name: name.into(), millionths })
+                .collect(),
         }),
         FromFollower::Ping(ping) => FollowerWhat::Ping(write_ping(ping)),
         FromFollower::Goodbye => FollowerWhat::Goodbye(pb::Goodbye {}),
@@ -198,6 +214,7 @@ pub fn write_super_message(message: ToFollower) -> pb::ToFollower {
             policies: welcome.policies.map(policies::write),
             time_ms: welcome.time_ms.unwrap_or(0),
             public_url: welcome.public_url.unwrap_or_default(),
+            reading_names: welcome.reading_names.iter().map(String::from).collect(),
             // Without it, a follower may close its stream before the answer.
             answers_goodbye: true,
         }),
@@ -238,6 +255,7 @@ fn read_welcome(welcome: pb::Welcome) -> Result<Welcome, Malformed> {
         ancestors: welcome.ancestors.map(|all| read_ancestors(all.genesis)).transpose()?,
         policies: welcome.policies.map(policies::read).transpose()?,
         time_ms: Some(welcome.time_ms).filter(|ms| *ms > 0),
+        reading_names: ReadingNames::new(&welcome.reading_names).map_err(|_| Malformed("invalid names of readings"))?,
         // A follower must not lose its super over a link, so an invalid one is dropped.
         public_url: Some(welcome.public_url).filter(|url| !url.is_empty() && is_printable(url, TEXT_BYTES)),
     })

@@ -16,7 +16,7 @@ use crate::checks::exchange::CLIENT_TIMEOUT_MS;
 use crate::members::admission::AdmissionMode;
 use crate::points::address::ADDRESS_FORMS;
 use crate::policies::interface::{FaultKind, LimitSettings};
-use crate::readings::ReadingNames;
+use crate::readings::{self, ReadingNames};
 use crate::{Feature, VersionRange};
 
 mod encoding;
@@ -406,7 +406,19 @@ impl Settings {
                 return Err(SettingError::Conflict { text });
             }
         }
-        Ok(())
+        self.check_members("guardrails.members", self.members)
+    }
+
+    /// Checks that a number of members is not too high for `readings.names`. `what` names that number in the error.
+    pub(crate) fn check_members(&self, what: &str, members: u64) -> Result<(), SettingError> {
+        if self.reading_names.is_empty() || members <= readings::MAX_MEMBERS {
+            return Ok(());
+        }
+        let text = alloc::format!(
+            "{what} is {members}, but with readings.names it may be at most {}; lower it, or use no readings",
+            readings::MAX_MEMBERS
+        );
+        Err(SettingError::Conflict { text })
     }
 
     fn unknown(name: &str) -> SettingError {

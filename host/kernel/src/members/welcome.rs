@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::policies::ScheduledActivation;
 use crate::policies::interface::Slot;
+use crate::readings::ReadingNames;
 use crate::round::grace::grace_rounds;
 use crate::{ClusterId, Digest, Genesis, LogIndex, NodeId, RoundId, State};
 
@@ -43,6 +44,8 @@ pub struct Welcome {
     pub time_ms: Option<u64>,
     /// The URL of this super's REST API and console; `None` = it announces none. Check it before it becomes a link.
     pub public_url: Option<String>,
+    /// The readings that supers keep.
+    pub reading_names: ReadingNames,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -171,6 +174,7 @@ impl State {
             policies: Some(policies(self)),
             time_ms: Some(now_ms),
             public_url,
+            reading_names: settings.reading_names.clone(),
         }
     }
 }

@@ -6,7 +6,7 @@
 //! What happens to members comes from a [`comparison`] on a copy of the state, which knows no single setting. This file adds estimates
 //! for what no state shows: the time that nodes and policies need, and the hellos that will be refused.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -91,6 +91,7 @@ impl State {
         preview.check_network_limit();
         preview.check_points();
         preview.check_policies();
+        preview.check_readings();
 
         preview.effects.extend(comparison::effects(self, &preview.now, &preview.next));
         Ok(preview.effects)
@@ -122,6 +123,25 @@ impl Preview<'_> {
 
     fn is_lower(&self, setting: &str) -> bool {
         self.next.number(setting) < self.now.number(setting)
+    }
+
+    fn check_readings(&mut self) {
+        for slot in Slot::OF_ROUNDS {
+            let row = &self.state.slot(slot).row;
+            let deciding = [row.active, row.scheduled.and_then(|next| next.policy)].into_iter().flatten();
+            let read = deciding
+                .filter_map(|policy| self.state.policies.get(&policy))
+                .flat_map(|row| row.description.readings());
+            let lost: BTreeSet<String> = read
+                .filter(|name| self.now.reading_names.contains(name) && !self.next.reading_names.contains(name))
+                .collect();
+
+            if !lost.is_empty() {
+                let names = Vec::from_iter(lost).join(" and ");
+                let text = format!("the {slot} policy reads {names}, which every node would lack from then on");
+                self.add(Settings::READING_NAMES, self.queued(), text);
+            }
+        }
     }
 
     fn check_timeout(&mut self) {

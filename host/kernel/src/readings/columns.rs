@@ -14,8 +14,29 @@ pub struct ReadingColumn {
     #[n(0)]
     pub name: String,
     /// Millionths or [`MISSING`], in the order of the queue.
-    #[n(1)]
+    #[cbor(n(1), encode_with = "encode_values", decode_with = "decode_values")]
     pub values: Vec<i64>,
+}
+
+/// A missing value is a null of one byte, because a super pings only some of the members.
+fn encode_values<C, W: encode::Write>(
+    values: &[i64],
+    e: &mut Encoder<W>,
+    _: &mut C,
+) -> Result<(), encode::Error<W::Error>> {
+    e.array(values.len() as u64)?;
+    for value in values {
+        if *value == MISSING {
+            e.null()?;
+        } else {
+            e.i64(*value)?;
+        }
+    }
+    Ok(())
+}
+
+fn decode_values<C>(d: &mut Decoder<'_>, _: &mut C) -> Result<Vec<i64>, decode::Error> {
+    d.array_iter::<Option<i64>>()?.map(|value| Ok(value?.unwrap_or(MISSING))).collect()
 }
 
 /// The readings in a report. Without columns, the report has the same bytes as in releases without readings.

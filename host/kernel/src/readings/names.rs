@@ -7,6 +7,7 @@ use core::str::FromStr;
 
 use super::{MAX_NAMES, NAME_CHARS};
 use crate::base::plain;
+use crate::policies::interface::Description;
 use crate::{Feature, State};
 
 /// What [`is_name`] accepts, for messages.
@@ -73,13 +74,25 @@ impl State {
         static NONE: ReadingNames = ReadingNames(Vec::new());
         if self.has(Feature::Readings) { &self.meta.settings.reading_names } else { &NONE }
     }
+
+    /// The readings that a policy requests, and that `readings.names` lacks once all its changes apply.
+    pub fn unkept_readings(&self, policy: &Description) -> Vec<String> {
+        let names = self.latest_settings().reading_names;
+        policy.readings().filter(|name| !names.contains(name)).collect()
+    }
 }
 
 impl FromStr for ReadingNames {
     type Err = NamesError;
 
     fn from_str(text: &str) -> Result<Self, NamesError> {
-        if text.trim().is_empty() { Ok(Self::default()) } else { Self::new(text.split(',').map(str::trim)) }
+        // `cluster set` takes a value as the config file has it, which is `["temp", "pm25"]`.
+        let text = text.trim();
+        let text = text.strip_prefix('[').and_then(|list| list.strip_suffix(']')).unwrap_or(text).trim();
+        if text.is_empty() {
+            return Ok(Self::default());
+        }
+        Self::new(text.split(',').map(|name| name.trim().trim_matches(['"', '\''])))
     }
 }
 

@@ -44,7 +44,8 @@ fn a_reading_survives_its_text() {
 fn the_setting_has_at_most_eight_different_names() {
     let text = |text: &str| text.parse::<ReadingNames>().map(|names| names.to_string());
     assert_eq!(text(" temp , pm2_5"), Ok("temp,pm2_5".into()));
-    assert_eq!(text(""), Ok(String::new()));
+    assert_eq!(text(r#"["temp", "pm25"]"#), Ok("temp,pm25".into()));
+    assert_eq!([text(""), text("[]")], [Ok(String::new()), Ok(String::new())]);
     assert_eq!(text("a,b,c,d,e,f,g,h"), Ok("a,b,c,d,e,f,g,h".into()));
     assert_eq!(text("a,b,c,d,e,f,g,h,i"), Err(NamesError::TooMany));
     assert_eq!(text("a,b,a"), Err(NamesError::Repeated("a".into())));
@@ -73,7 +74,19 @@ fn a_report_without_readings_has_no_field_for_them() {
         assert_eq!(minicbor::decode::<Report>(&bytes).unwrap(), *report);
         minicbor::Decoder::new(&bytes).array().unwrap()
     };
-    let readings = ReadingColumns::missing(&"temp".parse().unwrap(), 0);
+    let readings = ReadingColumns(vec![ReadingColumn { name: "temp".into(), values: vec![MISSING, 0, -BOUND] }]);
     assert_eq!(fields(&Report::default()), Some(11));
     assert_eq!(fields(&Report { readings, ..Report::default() }), Some(14));
+}
+
+#[test]
+fn names_exclude_a_queue_whose_settlement_would_not_fit_the_log() {
+    let mut settings = crate::Settings::default();
+    settings.set("guardrails.members", "100_001").unwrap();
+    let error = settings.set("readings.names", "temp").unwrap_err().to_string();
+    assert!(error.contains("at most 100000"), "{error}");
+
+    settings.set("guardrails.members", "100_000").unwrap();
+    settings.set("readings.names", "temp").unwrap();
+    assert!(settings.set("guardrails.members", "100_001").is_err());
 }

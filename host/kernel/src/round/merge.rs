@@ -335,8 +335,8 @@ fn seats_with_fact(wanted: u16, partials: &[&PartialReport], positions: &Positio
     seats
 }
 
-/// Adds the lists of a partial report that contain only some members. The data and address of a member come from the
-/// lowest seat whose pings it answered.
+/// Adds the lists of a partial report that contain only some members. The data, readings and address of a member come
+/// from the lowest seat whose pings it answered.
 fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &PositionMap, level: FeatureLevel) {
     for Indexed { index: position, value: reported } in &partial.facts {
         let Some(at) = positions.to_current(*position) else { continue };
@@ -359,6 +359,17 @@ fn merge_lists(report: &mut Report, partial: &PartialReport, positions: &Positio
             && let Some(data) = report.data.get_mut(at)
         {
             *data = *value;
+        }
+    }
+    for column in &mut report.readings.0 {
+        let Some(reported) = partial.readings.column(&column.name) else { continue };
+        for (position, value) in (0..).zip(reported) {
+            if let Some(at) = positions.to_current(position)
+                && is_lowest_seat(&report.answered, at)
+                && let Some(merged) = column.values.get_mut(at)
+            {
+                *merged = *value;
+            }
         }
     }
     for Indexed { index: position, value } in &partial.addresses {

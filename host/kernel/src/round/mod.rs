@@ -70,7 +70,7 @@ pub use partial::{PartialReport, SignedPartialReport, rtt_code, rtt_us};
 use crate::checks::CheckMode;
 use crate::checks::report::CheckReport;
 use crate::policies::interface::presence;
-use crate::readings::ReadingColumns;
+use crate::readings::{MISSING, ReadingColumns, Reported};
 use crate::{RoundId, Seat, Term};
 
 /// Whether a member was up in a round. Unknown must never be treated as down.
@@ -423,6 +423,24 @@ impl Report {
     pub fn presence(&self, at: usize) -> Presence {
         let Some(code) = self.presence.get(at) else { return Presence::Unknown };
         Presence::from_code(*code)
+    }
+
+    /// Whether policies get the observations of the member at a position. In a suspect round, it must be up.
+    pub fn is_visible(&self, at: usize) -> bool {
+        !self.guard_result.is_suspect() || self.presence(at) == Presence::Up
+    }
+
+    /// The value that policies get for a member in a column of readings.
+    pub(crate) fn visible_reading(&self, column: &[i64], at: usize) -> i64 {
+        column.get(at).copied().filter(|_| self.is_visible(at)).unwrap_or(MISSING)
+    }
+
+    /// The `data` and the readings of the member at a position; `None` if no super got a pong.
+    pub fn reported(&self, at: usize) -> Option<Reported> {
+        if self.rtt_us(at) == 0 {
+            return None;
+        }
+        Some(Reported { data: *self.data.get(at)?, readings: self.readings.of_member(at) })
     }
 
     /// The lowest round trip that any super measured for the member at a position, µs; 0 = none.

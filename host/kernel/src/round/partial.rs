@@ -8,6 +8,7 @@ use minicbor::{Decode, Encode};
 use super::{Bits, Indexed, OpenRound};
 use crate::base::cbor::{Codec as _, impl_codec};
 use crate::checks::report::PartialChecks;
+use crate::readings::ReadingColumns;
 use crate::{Digest, FeatureLevel, NodeId, Seat, Signature};
 
 /// The observations of one super in one round: the signed payload `partial+cbor`. Bits and lists are in the order of
@@ -78,6 +79,9 @@ pub struct PartialReport {
     /// The results of its checks; `None` if it ran none.
     #[n(19)]
     pub checks: Option<PartialChecks>,
+    /// The readings of each member's last pong, for the names that applied when the walk began.
+    #[n(20)]
+    pub readings: ReadingColumns,
 }
 
 /// Distance between the [`rtt_code`]s that supers report. That leaves 32 steps for each doubling of the time,

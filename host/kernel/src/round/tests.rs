@@ -298,7 +298,15 @@ impl Sim {
         };
         if answers && let Some(arrived_us) = cuts::arrival(self.cut, self.now_us) {
             let OpenRound { round, term, .. } = open;
-            let pong = Pong { round, term, nonce, version: ProtocolVersion::OURS, data: 1, address: String::new() };
+            let pong = Pong {
+                round,
+                term,
+                nonce,
+                version: ProtocolVersion::OURS,
+                data: 1,
+                readings: crate::readings::Readings::default(),
+                address: String::new(),
+            };
             self.pongs.push((arrived_us + 100 + self.random.below(5_000), seat, node, pong));
         }
     }

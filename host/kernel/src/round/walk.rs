@@ -63,6 +63,7 @@ pub use start::{Carry, Contact, Timing, WalkStart, contacts, holdings_digest_aft
 use super::draw::{self, PlannedPing};
 use super::link::{AttemptId, Doubts, LinkTest};
 use super::{Bits, OpenRound, fact};
+use crate::readings::ReadingColumns;
 use crate::{Digest, NodeId, Seat};
 
 /// A ping to send now.
@@ -175,6 +176,7 @@ pub struct Walk {
     doubts: Doubts,
     holdings_digest: Option<Digest>,
     members: Vec<ObservedMember>,
+    readings: ReadingColumns,
     return_requests: Bits,
     refused: u32,
     worst_lag_us: u64,
@@ -240,6 +242,7 @@ impl Walk {
             cluster: start.cluster,
             open,
             seat: start.seat,
+            readings: ReadingColumns::missing(&start.reading_names, queue.len()),
             queue,
             timing,
             secret,

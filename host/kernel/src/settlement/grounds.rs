@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 use crate::checks::CheckMode;
 use crate::checks::result::CheckResult;
 use crate::policies::interface::Slot;
-use crate::round::{PartialReport, Presence, SeatReport, rtt_us};
+use crate::round::{PartialReport, Presence, Report, SeatReport, rtt_us};
 use crate::{
     Answer, Digest, Effects, Feature, Ip, Move, MoveCause, NodeId, RoundId, RoundRecord, RowWrite, Seat, Settle,
     SlotRecord, Standing, State,
@@ -86,6 +86,32 @@ pub struct Grounds {
     /// `None` if checks were off.
     #[n(4)]
     pub checks: Option<CheckGrounds>,
+    /// `None` if the report has no columns of readings.
+    #[n(5)]
+    pub readings: Option<ReadingGrounds>,
+}
+
+/// What policies got from one member's pong.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReadingGrounds {
+    #[n(0)]
+    pub data: u64,
+    /// Each name with its millionths, or with [`MISSING`](crate::readings::MISSING).
+    #[n(1)]
+    pub values: Vec<(String, i64)>,
+}
+
+impl ReadingGrounds {
+    fn of(report: &Report, at: usize) -> Option<Self> {
+        if report.readings.is_empty() {
+            return None;
+        }
+
+        let data = report.data.get(at).copied().filter(|_| report.is_visible(at)).unwrap_or_default();
+        let columns = report.readings.0.iter();
+        let values = columns.map(|column| (column.name.clone(), report.visible_reading(&column.values, at)));
+        Some(Self { data, values: values.collect() })
+    }
 }
 
 /// The checks of one member in one round.
@@ -149,6 +175,7 @@ impl Grounds {
             facts: report.facts.get(at).copied().unwrap_or_default(),
             sightings: report.seats.iter().map(sighting).collect(),
             verdict: verdict(),
+            readings: ReadingGrounds::of(report, at),
             checks: report.checks.as_ref().map(|checks| CheckGrounds {
                 mode: checks.mode,
                 policy: checks.policy,

@@ -42,6 +42,7 @@ fn a_pong() -> impl Strategy<Value = Pong> {
         nonce: ping.nonce,
         version,
         data,
+        readings: [("temp", data.cast_signed() >> 11), ("pm25", data.cast_signed() % 9)].into_iter().collect(),
         address,
     })
 }
@@ -226,6 +227,7 @@ fn a_welcome() -> impl Strategy<Value = Welcome> {
             policies,
             time_ms: Some(a).filter(|ms| *ms > 0),
             public_url: has_leader.then(|| "https://ward.example.org".into()),
+            reading_names: if has_leader { "temp,pm25" } else { "" }.parse().unwrap(),
         },
     )
 }
@@ -453,6 +455,7 @@ fn the_encoding_is_stable() {
         nonce: ping.nonce,
         version: hello.version,
         data: 300,
+        readings: Readings::default(),
         address: "a:1".into(),
     };
 
@@ -499,6 +502,7 @@ fn the_encoding_is_stable() {
         policies: None,
         time_ms: None,
         public_url: None,
+        reading_names: ReadingNames::default(),
     };
 
     let policy = |seed, name: &str| PolicyName { digest: Digest([seed; 32]), name: name.into(), version: "1".into() };
@@ -585,4 +589,19 @@ fn a_warning_about_a_certificate_changes_only_its_own_fields() {
         assert_eq!(read_status(sent.clone(), key()).unwrap(), both);
         assert_eq!(pb::Own { certificate_warning: None, certificate_until_ms: 0, ..sent }, write_status(status(other)));
     }
+}
+
+#[test]
+fn a_pong_loses_invalid_readings_and_has_a_limit_for_their_number() {
+    let read = |readings: &[(&str, i64)]| {
+        let readings =
+            readings.iter().map(|&(name, millionths)| pb::Reading { name: name.into(), millionths }).collect();
+        let pong = pb::Pong { version: Some(pb::Version { major: 0, minor: 1 }), readings, ..pb::Pong::default() };
+        read_follower_message(pb::FromFollower { what: Some(FollowerWhat::Pong(pong)) })
+    };
+
+    let FromFollower::Pong(pong) = read(&[("temp", 1), ("a\nb", 2), ("far", i64::MAX), ("temp", 0)]) else { panic!() };
+    assert_eq!(pong.readings, Readings::from_iter([("temp", 0)]));
+    assert!(matches!(read(&[("temp", 1); readings::MAX_IN_PONG]), FromFollower::Pong(_)));
+    assert!(matches!(read(&[("temp", 1); readings::MAX_IN_PONG + 1]), FromFollower::Malformed(_)));
 }

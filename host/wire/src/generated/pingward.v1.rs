@@ -6,7 +6,7 @@
 ///
 /// Each side sends an empty frame after 20 s without another one, and closes the connection if it receives none for
 /// 30 s. It ends its direction of the stream with the close_notify of TLS.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FollowerFrame {
     #[prost(message, optional, tag = "1")]
     pub message: ::core::option::Option<FromFollower>,
@@ -19,14 +19,14 @@ pub struct SuperFrame {
     #[prost(uint64, optional, tag = "2")]
     pub time_ms: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromFollower {
     #[prost(oneof = "from_follower::What", tags = "1, 2, 3, 4, 5, 6")]
     pub what: ::core::option::Option<from_follower::What>,
 }
 /// Nested message and enum types in `FromFollower`.
 pub mod from_follower {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum What {
         #[prost(message, tag = "1")]
         Hello(super::Hello),
@@ -182,6 +182,9 @@ pub struct Welcome {
     /// Log index of the last change of tenures or withdrawals; 0 = none. A node with an older directory fetches a new one.
     #[prost(uint64, tag = "17")]
     pub keys_changed_at: u64,
+    /// The names of the readings that supers keep, at most 8.
+    #[prost(string, repeated, tag = "18")]
+    pub reading_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The incarnations that a cluster was restored from.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -416,7 +419,7 @@ pub struct Ping {
     #[prost(uint64, tag = "4")]
     pub next_within_ms: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Pong {
     #[prost(uint64, tag = "1")]
     pub round: u64,
@@ -432,6 +435,17 @@ pub struct Pong {
     /// The node's own address, at most 64 printable characters. Supers only display it and never connect to it.
     #[prost(string, tag = "6")]
     pub address: ::prost::alloc::string::String,
+    /// Named numbers that policies can request, at most 64. Supers drop those that `Welcome.reading_names` lacks.
+    #[prost(message, repeated, tag = "7")]
+    pub readings: ::prost::alloc::vec::Vec<Reading>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Reading {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The number times 1,000,000. A number beyond 9,000,000,000 in either direction counts as missing.
+    #[prost(sint64, tag = "2")]
+    pub millionths: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OwnPong {

@@ -3,6 +3,7 @@
 use kernel::base::limits::{MEMBERS, PONG_ADDRESS_CHARS, REPORT_ADDRESSES, SEATS, SUPER_FOLLOWERS};
 use kernel::checks::report::{CheckColumns, CheckReport, PartialChecks};
 use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
+use kernel::readings::{self, ReadingColumn, ReadingColumns};
 use kernel::round::blame::{Excuse, ExcuseKind};
 use kernel::round::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
 use kernel::{
@@ -22,6 +23,15 @@ struct Answers {
     check: Option<Verdict>,
     /// Whether each follower also has facts, and is in both lists of the checks.
     misbehaves: bool,
+    /// The number of names, each of which has the longest reading.
+    readings: usize,
+}
+
+fn longest_readings(members: usize, names: usize) -> ReadingColumns {
+    let name = |number: usize| format!("{number:a>width$}", width = readings::NAME_CHARS);
+    let columns =
+        (0..names).map(|number| ReadingColumn { name: name(number), values: vec![-readings::BOUND; members] });
+    ReadingColumns(columns.collect())
 }
 
 /// The last `count` positions of a queue, whose numbers are the longest.
@@ -34,9 +44,10 @@ fn addresses(members: usize, count: usize) -> Vec<Indexed<String>> {
 }
 
 /// The report of a full super.
-fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> PartialReport {
-    let own = members - FOLLOWERS..members;
-    let misbehaving = if misbehaves { FOLLOWERS } else { 0 };
+fn partial(members: usize, Answers { data, check, misbehaves, readings }: Answers) -> PartialReport {
+    let followers = FOLLOWERS.min(members);
+    let own = members - followers..members;
+    let misbehaving = if misbehaves { followers } else { 0 };
     let checks = check.map(|verdict| {
         let mut columns = CheckColumns::unchecked(members);
         own.clone().for_each(|at| columns.set(at, CheckResult { verdict, duration_us: 50_000 }));
@@ -60,7 +71,7 @@ fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> Part
         void: Bits::zeros(members),
         facts: last(members, misbehaving, &u16::MAX),
         rtt: (0..members).map(|at| if own.contains(&at) { u16::MAX } else { 0 }).collect(),
-        data: last(members, FOLLOWERS, &data),
+        data: last(members, followers, &data),
         addresses: addresses(members, REPORT_ADDRESSES),
         return_requests: Bits::zeros(members),
         lag_ms: 0,
@@ -72,6 +83,7 @@ fn partial(members: usize, Answers { data, check, misbehaves }: Answers) -> Part
         level: FeatureLevel::NEWEST,
         holdings_digest: Some(Digest::of(b"")),
         checks,
+        readings: longest_readings(members, readings),
     }
 }
 
@@ -111,6 +123,7 @@ fn settlement_bytes(members: usize, answers: Answers, delta_bytes: usize) -> usi
         return_requests: Bits::zeros(members),
         seats: vec![seat; seats],
         checks: checks.map(Box::new),
+        readings: partial.readings.clone(),
         ..Report::default()
     };
     if answers.misbehaves {
@@ -149,6 +162,7 @@ const LONGEST: Answers = Answers {
     data: u64::MAX,
     check: Some(Verdict { outcome: CheckOutcome::Failed, reason: u16::MAX, value: i64::MIN }),
     misbehaves: true,
+    readings: 0,
 };
 
 #[test]
@@ -163,8 +177,8 @@ fn a_settlement_of_the_largest_cluster_fits_the_log() {
     let members = usize::from(SEATS) * FOLLOWERS / settings.observers as usize;
     assert_eq!(members, 500_000);
 
-    // By default, a follower's data is its uptime in seconds.
-    let usual = Answers { data: 30 * 86_400, check: None, misbehaves: false };
+    // Without a health command, a follower's data is its uptime in seconds.
+    let usual = Answers { data: 30 * 86_400, check: None, misbehaves: false, readings: 0 };
     let checked = Answers { check: Some(Verdict { outcome: CheckOutcome::Passed, reason: 1, value: 200 }), ..usual };
     let most_delta = settings.delta_base_bytes as usize + settings.delta_member_bytes as usize * members;
     let per_member = [usual, checked].map(|answers| settlement_bytes(members, answers, 0) / members);
@@ -174,4 +188,15 @@ fn a_settlement_of_the_largest_cluster_fits_the_log() {
         let bytes = settlement_bytes(members, answers, delta_bytes);
         assert!(bytes <= COMMAND_BYTES, "{bytes}");
     }
+}
+
+#[test]
+fn the_longest_readings_fit_even_if_all_supers_ping_all_members() {
+    let members = readings::MAX_MEMBERS as usize;
+    let answers = Answers { readings: readings::MAX_NAMES, ..LONGEST };
+
+    let report = partial(members, answers);
+    assert!(report.readings.is_well_formed(members));
+    let bytes = [report.payload().len(), settlement_bytes(members, answers, 0)];
+    assert!(bytes[0] <= REPORT_BYTES && bytes[1] <= COMMAND_BYTES, "{bytes:?}");
 }

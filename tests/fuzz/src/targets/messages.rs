@@ -64,7 +64,15 @@ fn fuzz_frames_of_followers() {
         invitation: Some(vec![9; 24]),
         intent: wire::message::Intent::First,
     };
-    let pong = Pong { round, term, nonce, version, data: 5, address: "192.0.2.1:7101".into() };
+    let pong = Pong {
+        round,
+        term,
+        nonce,
+        version,
+        data: 5,
+        readings: [("temp", -3_500_000)].into_iter().collect(),
+        address: "192.0.2.1:7101".into(),
+    };
     let sent = [FromFollower::Hello(hello), FromFollower::Pong(pong), FromFollower::Ping(PING), FromFollower::Goodbye];
     streams(sent.map(|message| pb::FollowerFrame { message: convert::write_follower_message(message) }), |frame| {
         let read = convert::read_follower_message(frame.message.unwrap_or_default());
@@ -93,6 +101,7 @@ fn fuzz_frames_of_supers() {
         policies: None,
         time_ms: Some(1_767_225_600_000),
         public_url: None,
+        reading_names: "temp".parse().unwrap(),
     };
     let sent = [ToFollower::Welcome(welcome), ToFollower::Ping(PING), ToFollower::Pong { nonce: 7 }, ToFollower::Alive];
     let frame = |message| pb::SuperFrame { message: Some(convert::write_super_message(message)), time_ms: Some(300) };

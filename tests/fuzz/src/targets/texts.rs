@@ -134,3 +134,14 @@ fn fuzz_column_of_numbers() {
     let samples = ["1.2e+10|-6E-09|2_000", "1,200,000.25|600,000|9223372036854775807"];
     texts(samples, |text| read_column(text.split('|')).iter().all(Result::is_ok));
 }
+
+#[test]
+fn fuzz_readings() {
+    use kernel::readings;
+
+    crate::check(["-3.5", "1.2e+3", "8999999999.999999"], |bytes| {
+        let Ok(millionths) = readings::parse(&String::from_utf8_lossy(bytes)) else { return false };
+        assert_eq!(readings::parse(&readings::format(millionths)), Ok(millionths));
+        true
+    });
+}

@@ -48,7 +48,10 @@ impl State {
             let is_named = |key: &str| changes.iter().any(|change| change.key == key) || self.is_set_in_a_file(key);
             next.fit_periods(&self.latest_settings(), is_named);
         }
-        next.check().map_err(|error| refused(changes.last().map_or("", |change| &change.key), error))?;
+        // A lower `guardrails.members` does not shorten the queue.
+        let checked =
+            next.check().and_then(|()| next.check_members("the length of the queue", self.queue.len() as u64));
+        checked.map_err(|error| refused(changes.last().map_or("", |change| &change.key), error))?;
         Ok(next)
     }
 

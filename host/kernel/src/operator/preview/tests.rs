@@ -260,3 +260,18 @@ fn the_time_until_a_change_applies_is_computed() {
     world.operate("", Operation::ChangeSettings(change("round.interval_ms", "1000")));
     assert_eq!(applies(&world, 2), 3_000, "a shorter interval ends the current round early");
 }
+
+#[test]
+fn the_loss_of_a_reading_that_a_policy_reads_is_an_effect() {
+    let mut world = cluster();
+    world.state.meta.settings.set("readings.names", "temp,wind").unwrap();
+    let (policy, row) = world.state.active(Slot::Reward).unwrap();
+    let mut row = row.clone();
+    row.description.extra = vec!["reading.temp".into(), "reading.rain".into()];
+    assert_eq!(world.state.unkept_readings(&row.description), ["rain"]);
+    world.state.policies.insert(policy, row);
+
+    let effects = |names| world.state.preview_settings(&change("readings.names", names)).unwrap();
+    assert_eq!(effects("temp"), []);
+    assert_eq!(effects("wind")[0].text, "the reward policy reads temp, which every node would lack from then on");
+}

@@ -133,6 +133,27 @@ fn fault<T>(decision: &SlotDecision<T>) -> Option<FaultKind> {
 }
 
 #[test]
+fn a_reading_is_missing_without_its_name_and_for_a_member_in_doubt() {
+    use crate::readings::MISSING;
+
+    for (causes, expected) in [(0, [-3_500_000, 7, MISSING]), (cause::LAG, [-3_500_000, MISSING, MISSING])] {
+        let ban = fixed_policy(3, 0, &[]);
+        let reward = fixed_policy(3, 0, &["reading.temp", "reading.wind"]);
+        let mut state = cluster(3, &ban, &reward);
+        state.meta.settings.set("readings.names", "temp").unwrap();
+
+        let mut report = report(&state, ["sms", "sms"]);
+        report.readings.0[0].values = vec![-3_500_000, 7, MISSING];
+        report.guard_result.causes = causes;
+        assert_eq!(report.reorder(&state.queue, &state.queue).readings, report.readings, "as a shadow gets them");
+
+        let inputs = DecisionInputs::gather(&state, report, Vec::new(), 12_500).inputs(Slot::Reward).unwrap();
+        assert_eq!(inputs.members.extra[0].values, expected);
+        assert_eq!(inputs.members.extra[1].values, [MISSING; 3]);
+    }
+}
+
+#[test]
 fn columns_contain_the_data_of_state_and_report() {
     let ban = fixed_policy(3, 0, &[]);
     let reward = fixed_policy(3, 0, &[]);

@@ -8,7 +8,6 @@ use super::table;
 use crate::checks::result::{CheckOutcome, CheckResult};
 use crate::members::Member;
 use crate::policies::interface::{Description, presence};
-use crate::readings::MISSING;
 use crate::round::{Presence, Report, rtt_us};
 use crate::{Feature, Seat, State};
 
@@ -68,16 +67,10 @@ impl Extra {
             }
             Self::Reading(name) => {
                 let column = report.readings.column(name).unwrap_or_default();
-                let values = (0..report.len()).map(|at| column.get(at).filter(|_| is_visible(report, at)));
-                values.map(|value| value.copied().unwrap_or(MISSING)).collect()
+                (0..report.len()).map(|at| report.visible_reading(column, at)).collect()
             }
         }
     }
-}
-
-/// In a suspect round, members that are not up have no observations.
-fn is_visible(report: &Report, at: usize) -> bool {
-    !report.guard_result.is_suspect() || report.presence(at) == Presence::Up
 }
 
 fn signed(ms: u64) -> i64 {
@@ -138,7 +131,7 @@ impl Observed {
     }
 
     fn values(self, report: &Report) -> Vec<i64> {
-        let visible = |at: usize| self.value(report, at).filter(|_| is_visible(report, at));
+        let visible = |at: usize| self.value(report, at).filter(|_| report.is_visible(at));
         (0..report.len()).map(|at| visible(at).unwrap_or_else(|| self.missing())).collect()
     }
 

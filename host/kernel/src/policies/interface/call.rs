@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 use super::columns::hash_bytes;
 use super::{Column, Description, Members, Slot};
 use crate::base::hasher::Hasher;
-use crate::policies::columns::{LabelColumn, NO_NUMBER};
+use crate::policies::columns::{Extra, NO_NUMBER};
+use crate::readings::{MISSING, ONE};
 use crate::{Digest, RoundId};
 
 /// The round to decide, as policies see it.
@@ -130,10 +131,13 @@ pub fn sample(description: &Description) -> (RoundInput, Members, Vec<u8>) {
     (round, members, memory)
 }
 
-/// Numbers are missing, 1, 0 and 1,000 in turn. All other columns are 0.
+/// Numbers and readings are missing, 1, 0 and 1,000 in turn. All other columns are 0.
 fn sample_column(name: &str, population: usize) -> Column {
-    let is_number = LabelColumn::parse(name).is_some_and(|column| column.is_number());
-    let values = if is_number { [NO_NUMBER, 1, 0, 1_000] } else { [0; 4] };
+    let values = match Extra::parse(name) {
+        Some(Extra::Label(column)) if column.is_number() => [NO_NUMBER, 1, 0, 1_000],
+        Some(Extra::Reading(_)) => [MISSING, ONE, 0, 1_000 * ONE],
+        Some(_) | None => [0; 4],
+    };
     Column { name: name.to_string(), values: values.into_iter().cycle().take(population).collect() }
 }
 

@@ -137,6 +137,9 @@ fn compare_reports(recorded: &Report, derived: &Report, queue: &[NodeId]) -> Com
     column("seats that pinged the node", &recorded.pinged, &derived.pinged, node)?;
     column("seats that the node answered", &recorded.answered, &derived.answered, node)?;
     column("data in the merged report", &recorded.data, &derived.data, node)?;
+    for (recorded, derived) in recorded.readings.0.iter().zip(&derived.readings.0) {
+        column("reading in the merged report", &recorded.values, &derived.values, node)?;
+    }
     for (recorded, derived) in recorded.seats.iter().zip(&derived.seats) {
         column("code of the round trip in the merged report", &recorded.rtt, &derived.rtt, node)?;
     }

@@ -223,6 +223,31 @@ fn data_and_address_are_those_of_the_lowest_seat_that_saw_the_member() {
 }
 
 #[test]
+fn readings_are_those_of_the_pong_that_gave_the_data() {
+    let mut state = state(3, 2);
+    state.meta.settings.set("readings.names", "temp,pm25").unwrap();
+    let mut partials = [partial_from(0, "m-"), partial_from(1, "s-"), partial_from(2, "ss")];
+    let sent = [[("temp", 1), ("pm25", 1)], [("temp", 2), ("wind", 2)], [("temp", 3), ("pm25", 3)]];
+    for (partial, sent) in partials.iter_mut().zip(sent) {
+        // The walks began under an earlier setting.
+        partial.readings = ReadingColumns::missing(&"wind,pm25,temp".parse().unwrap(), 2);
+        for at in 0..2 {
+            partial.readings.set_member(at, &sent.into_iter().collect());
+        }
+    }
+
+    let readings = merge(&state, &OPEN, &state.queue, &partials).readings;
+    assert_eq!(["temp", "pm25"].map(|name| readings.column(name).unwrap()), [[2, 3], [crate::readings::MISSING, 3]]);
+    assert_eq!(readings.column("wind"), None);
+
+    state.meta.level = FeatureLevel(14);
+    assert!(merge(&state, &OPEN, &state.queue, &partials).readings.is_empty());
+
+    partials[0].readings.0[0].values.push(0);
+    assert_eq!(check_lengths(&partials[0], 2), Err(PartialError::Length { what: "readings" }));
+}
+
+#[test]
 fn a_grace_period_begins_with_a_start_a_failure_or_a_pause() {
     let report_with = |f: &dyn Fn(&mut PartialReport)| {
         let mut partial = partial(0, 0);

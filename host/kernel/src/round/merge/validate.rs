@@ -118,6 +118,7 @@ pub fn check_lengths(partial: &PartialReport, len: usize) -> Result<(), PartialE
         ("facts", fits(&partial.facts, len)),
         ("checks", partial.checks.as_ref().is_none_or(|checks| checks.is_well_formed(len))),
         ("data", fits(&partial.data, len)),
+        ("readings", partial.readings.is_well_formed(len)),
         ("addresses", fits(addresses, len) && addresses.iter().all(|a| is_printable(&a.value, PONG_ADDRESS_CHARS))),
     ];
 

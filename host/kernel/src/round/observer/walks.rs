@@ -121,6 +121,7 @@ impl<C: RoundChecks> Observer<C> {
             let timing = Timing::of(&state.meta.settings);
             (state.meta.cluster.to_string(), timing, contacts, holdings_digest_after(state, &open))
         });
+        let reading_names = machine.read(|state| state.reading_names().clone());
         let checks = start_checks(machine, &open, &queue, secret);
 
         // The preparations take a while in a large network, which must not make the first pings late.
@@ -142,6 +143,7 @@ impl<C: RoundChecks> Observer<C> {
             carry: core::mem::take(&mut self.carry),
             contacts,
             holdings_digest,
+            reading_names,
         });
 
         // Streams and excuses outlast a round, so each walk must learn of them.

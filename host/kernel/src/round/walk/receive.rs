@@ -5,6 +5,7 @@ use alloc::string::String;
 use super::{PingState, Walk};
 use crate::base::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
 use crate::members::is_printable;
+use crate::readings::Readings;
 use crate::round::fact;
 use crate::{NodeId, ProtocolVersion, RoundId, Term};
 
@@ -55,6 +56,8 @@ pub struct Pong {
     pub version: ProtocolVersion,
     /// A value that the follower sends to policies.
     pub data: u64,
+    /// The walk keeps only those that `readings.names` lists.
+    pub readings: Readings,
     /// At most 64 printable characters; may be empty.
     pub address: String,
 }
@@ -80,8 +83,10 @@ impl Walk {
         let Pong { round, term, nonce, .. } = *pong;
         let result = self.receive_answer(node, Answer { round, term, nonce, at_us, is_pong: true });
         if result == MessageResult::Accepted
-            && let Some(member) = self.member(node)
+            && let Ok(position) = self.queue.binary_search(node)
+            && let Some(member) = self.members.get_mut(position)
         {
+            self.readings.set_member(position, &pong.readings);
             member.data = pong.data;
             member.address.clear();
             member.address.push_str(&pong.address);

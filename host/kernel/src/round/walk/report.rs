@@ -36,6 +36,7 @@ impl Walk {
             level: FeatureLevel::NEWEST,
             holdings_digest: self.holdings_digest,
             checks: None,
+            readings: self.readings.clone(),
         };
 
         let link = self.link.results();

@@ -6,6 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
+use crate::readings::ReadingNames;
 use crate::round::OpenRound;
 use crate::round::guard::is_expected;
 use crate::round::link::Path;
@@ -83,6 +84,8 @@ pub struct WalkStart {
     pub contacts: Vec<Contact>,
     /// Digest of points, standings and wallets after the settlement of `open.base`: see [`holdings_digest_after`].
     pub holdings_digest: Option<Digest>,
+    /// From [`State::reading_names`].
+    pub reading_names: ReadingNames,
 }
 
 /// What a walk passes to the next one, such as data that arrived after its partial report.

@@ -38,6 +38,7 @@ fn start(len: u8, secret: u8, second_ping_bp: u64) -> WalkStart {
         carry: Carry::default(),
         contacts: Vec::new(),
         holdings_digest: None,
+        reading_names: crate::readings::ReadingNames::default(),
     }
 }
 
@@ -48,7 +49,15 @@ fn walk(len: u8) -> Walk {
 }
 
 fn pong(nonce: u64) -> Pong {
-    Pong { round: OPEN.round, term: OPEN.term, nonce, version: ProtocolVersion::OURS, data: 9, address: String::new() }
+    Pong {
+        round: OPEN.round,
+        term: OPEN.term,
+        nonce,
+        version: ProtocolVersion::OURS,
+        data: 9,
+        readings: crate::readings::Readings::default(),
+        address: String::new(),
+    }
 }
 
 /// Ticks at each due time until the walk is over. Passes each ping to `each`, with the time at which it was sent.
@@ -670,4 +679,21 @@ proptest! {
         prop_assert!(partial.facts.is_empty(), "{:?}", partial.facts);
         prop_assert!(pause_us > LATE_US || !result_letters(&partial).contains('v'));
     }
+}
+
+#[test]
+fn a_report_has_the_listed_readings_of_each_members_last_pong() {
+    use crate::readings::{MISSING, Readings};
+
+    let mut walk = Walk::new(WalkStart { reading_names: "temp,pm25".parse().unwrap(), ..start(2, 1, 10_000) });
+    walk.attach(&NodeId([1; 32]));
+    let mut pongs = [[("temp", 1), ("pm25", 2)], [("temp", 3), ("wind", 4)]].into_iter();
+    run(&mut walk, |walk, ping, at_us| {
+        let readings = Readings::from_iter(pongs.next().unwrap());
+        walk.receive_pong(&ping.node, &Pong { readings, ..pong(ping.nonce) }, at_us);
+    });
+
+    let readings = walk.build_partial(|_, _| false).readings;
+    let columns: Vec<_> = readings.0.iter().map(|column| (column.name.as_str(), column.values.clone())).collect();
+    assert_eq!(columns, [("temp", vec![MISSING, 3]), ("pm25", vec![MISSING, MISSING])]);
 }

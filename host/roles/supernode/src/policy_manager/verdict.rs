@@ -101,6 +101,19 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
     let handover = state.handover_to(slot, digest, candidate.row.schema(), Switch::Activation);
     concerns.extend(handover.warnings().into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
 
+    let unkept = state.unkept_readings(&candidate.row.description);
+    if !unkept.is_empty() {
+        let kept = state.latest_settings().reading_names;
+        let all: Vec<&str> = kept.iter().chain(unkept.iter().map(String::as_str)).collect();
+        let text = format!(
+            "the policy reads {}, which readings.names lacks, so no node would have that reading. Correct the name, or \
+             run `pingward cluster set readings.names {}`",
+            unkept.join(" and "),
+            all.join(",")
+        );
+        concerns.push(PolicyConcern::new(ConcernKind::Other, text));
+    }
+
     if let Some(failure) = row.failures().iter().rfind(|failure| failure.policy == digest && failure.caused_rollback) {
         let text = format!(
             "the policy failed in round {}, and was replaced automatically. Correct the cause before you activate it again",

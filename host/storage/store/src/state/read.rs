@@ -2,6 +2,7 @@
 //! oldest item first. [`Page`] has the keys of the next and previous pages.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::ops::Bound;
 
 use kernel::points::ledger::Account;
@@ -78,6 +79,41 @@ impl Store {
         let direction = direction_of(seek.as_ref());
         let records = direction.take(range?.map(decode_round_row), limit + 1);
         let items = records.into_iter().collect::<Result<_, _>>()?;
+        Ok(Page::new(items, limit, direction, has_others, |record: &RoundRecord| record.round))
+    }
+
+    /// Like [`Store::rounds`], but only the rounds whose number is a multiple of `step`. It reads hardly any others.
+    pub fn sampled_rounds(
+        &self,
+        seek: Option<Seek<RoundId>>,
+        limit: usize,
+        step: NonZeroU64,
+    ) -> Result<Page<RoundRecord, RoundId>, StoreError> {
+        let limit = limit.clamp(1, PAGE);
+        let table = self.reader()?.open_table(ROUNDS)?;
+        let (mut range, others) = match seek {
+            None => (0..u64::MAX, 0..0),
+            Some(Seek::After(round)) => (round.0.saturating_add(1)..u64::MAX, 0..round.0.saturating_add(1)),
+            Some(Seek::Before(round)) => (0..round.0, round.0..u64::MAX),
+        };
+        let has_others = !others.is_empty() && table.range(others)?.next().is_some();
+
+        let direction = direction_of(seek.as_ref());
+        let mut items = Vec::new();
+        while items.len() <= limit && !range.is_empty() {
+            let Some(row) = direction.order(table.range(range.clone())?).next() else { break };
+            let record: RoundRecord = decode_round_row(row)?;
+            let round = record.round.0;
+            match direction {
+                Direction::Forward => range.start = (round - round % step).saturating_add(step.get()),
+                Direction::Backward => range.end = round.checked_sub(1).map_or(0, |before| before - before % step + 1),
+            }
+            if round.is_multiple_of(step.get()) {
+                items.push(record);
+            }
+        }
+
+        items.sort_by_key(|record| record.round);
         Ok(Page::new(items, limit, direction, has_others, |record: &RoundRecord| record.round))
     }
 

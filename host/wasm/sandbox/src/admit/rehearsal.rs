@@ -1,5 +1,6 @@
 //! Runs an admitted policy forward in time, to find faults that the single calls of the self-test cannot show: a pay
-//! day above `guardrails.points_member`, a limit that only the cluster's size exceeds, or a mistake in the code that bans.
+//! day above `guardrails.points_member`, a limit that only the cluster's size exceeds, a mistake in the code that bans,
+//! or a reading that the policy does not expect.
 //!
 //! The members are synthetic. A fault is therefore a warning, and no reason for a refusal.
 
@@ -7,8 +8,11 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use kernel::base::format::{format_duration, pluralize};
+use kernel::base::random::Random;
 use kernel::policies::calls::Inputs;
+use kernel::policies::columns::Extra;
 use kernel::policies::interface::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
+use kernel::readings::{BOUND, MISSING};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
 use kernel::{Digest, Settings, Standing};
 
@@ -36,6 +40,10 @@ const SLOW_FACTOR: u32 = 5;
 const RETURN_ROUNDS: u64 = 16;
 /// The other member of that run is down for this many rounds, which by default suspends it.
 const SHORT_OUTAGE_ROUNDS: u64 = 3;
+/// The readings that are most likely to break a policy. Any follower can send them.
+const EXTREME_READINGS: [i64; 6] = [MISSING, BOUND, -BOUND, 0, 1, -1];
+/// Most rounds in which the members have different ones of these.
+const MIXED_ROUNDS: usize = 58;
 
 /// A policy, and the cluster in which it would run.
 pub struct SyntheticRehearsal<'a> {
@@ -56,8 +64,15 @@ pub struct RehearsalFault {
     pub rounds: u64,
     pub interval_ms: u64,
     pub members: usize,
-    /// Whether a member was down in that run.
-    pub has_outage: bool,
+    scenario: Scenario,
+}
+
+/// What the members do in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scenario {
+    Healthy,
+    Outage,
+    ExtremeReadings,
 }
 
 /// What a rehearsal has tried and found.
@@ -75,14 +90,15 @@ pub struct RehearsalResult {
 }
 
 impl SyntheticRehearsal<'_> {
-    /// Runs the policy with healthy members, and then with outages. `time` limits each part, except for the first rounds
-    /// of an outage. Slots that decide no rounds have no rehearsal.
+    /// Runs the policy with healthy members, with outages, and with extreme readings. `time` limits each part, except for
+    /// the first rounds of the last two. Slots that decide no rounds have no rehearsal.
     pub fn run(&self, time: Duration) -> RehearsalResult {
         let mut result =
             RehearsalResult { reached_ban: (self.slot == Slot::Ban).then_some(false), ..Default::default() };
         if Slot::OF_ROUNDS.contains(&self.slot) {
             let fault = self.run_healthy(Instant::now() + time, &mut result);
-            result.fault = fault.or_else(|| self.run_outages(time, &mut result));
+            let fault = fault.or_else(|| self.run_outages(time, &mut result));
+            result.fault = fault.or_else(|| self.run_readings(Instant::now() + time, &mut result.rounds));
         }
         result
     }
@@ -143,7 +159,7 @@ impl SyntheticRehearsal<'_> {
                         rounds: round,
                         interval_ms,
                         members: FEW_MEMBERS,
-                        has_outage: true,
+                        scenario: Scenario::Outage,
                     });
                 }
                 Ok(_) | Err(_) => {}
@@ -153,6 +169,40 @@ impl SyntheticRehearsal<'_> {
                 break;
             }
             before = inputs;
+        }
+        None
+    }
+
+    /// All members first have the same extreme reading, which finds sums that overflow. Then each has a random one.
+    fn run_readings(&self, deadline: Instant, tried: &mut u64) -> Option<RehearsalFault> {
+        self.policy.description().readings().next()?;
+        let classes = if self.classes.is_empty() { &[0; FEW_MEMBERS][..] } else { self.classes };
+        let interval_ms = self.settings.interval_ms;
+        let mut inputs = self.inputs(classes, |_| false);
+        let mut random = Random::new(1);
+
+        let mixed = std::iter::repeat_n(None, MIXED_ROUNDS).take_while(|_| Instant::now() < deadline);
+        for (round, shared) in (1..).zip(EXTREME_READINGS.map(Some).into_iter().chain(mixed)) {
+            inputs.round.number = PAY_DAY_ROUND + round;
+            inputs.round.now_ms = PAY_DAY_MS.saturating_add(round * interval_ms);
+            for column in &mut inputs.members.extra {
+                match Extra::parse(&column.name) {
+                    Some(Extra::Reading(_)) => {
+                        column.values.fill_with(|| shared.unwrap_or_else(|| draw_reading(&mut random)))
+                    }
+                    // Policies compare the readings of members that have the same label.
+                    Some(Extra::Label(_)) => column.values.fill(1),
+                    Some(_) | None => {}
+                }
+            }
+
+            *tried += 1;
+            if let Err(fault) = self.decide(&mut inputs)
+                && fault.kind.is_deterministic()
+            {
+                let scenario = Scenario::ExtremeReadings;
+                return Some(RehearsalFault { fault, rounds: round, interval_ms, members: classes.len(), scenario });
+            }
         }
         None
     }
@@ -216,7 +266,7 @@ impl SyntheticRehearsal<'_> {
                         rounds: round,
                         interval_ms,
                         members: classes.len(),
-                        has_outage: false,
+                        scenario: Scenario::Healthy,
                     });
                 }
                 // A timeout may come from this machine. As in a cluster, the memory stays.
@@ -250,20 +300,30 @@ impl SyntheticRehearsal<'_> {
     }
 }
 
+fn draw_reading(random: &mut Random) -> i64 {
+    *EXTREME_READINGS.get(random.index(EXTREME_READINGS.len())).expect("the index is below the length")
+}
+
 impl fmt::Display for RehearsalFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "in a rehearsal with {}{}, the policy failed after {} ({}): {}. A round with a fault decides nothing. ",
             pluralize(&self.members, "member", "members"),
-            if self.has_outage { ", of which one stays down" } else { "" },
+            match self.scenario {
+                Scenario::Healthy => "",
+                Scenario::Outage => ", of which one stays down",
+                Scenario::ExtremeReadings => ", whose readings are missing, 0 or as far out as ±9,000,000,000",
+            },
             pluralize(&self.rounds, "round", "rounds"),
             format_duration(self.rounds * self.interval_ms),
             self.fault
         )?;
 
         let limits = self.fault.kind.limits().collect::<Vec<_>>().join(" or ");
-        if self.fault.kind == FaultKind::Points {
+        if self.scenario == Scenario::ExtremeReadings {
+            write!(f, "Any follower can send such readings, so make the policy check their bounds")
+        } else if self.fault.kind == FaultKind::Points {
             write!(f, "Pay less or more often, or raise {limits} to a whole period's pay with `pingward cluster set`")
         } else if limits.is_empty() {
             write!(f, "Correct the policy before you activate it")
@@ -362,6 +422,55 @@ mod tests {
 
         let warning = run(true).fault.unwrap().to_string();
         assert!(warning.contains("one stays down, the policy failed after 5 rounds"), "{warning}");
+    }
+
+    /// Fails if a function finds fault with the column of its reading.
+    struct Fragile(Description, fn(&[i64]) -> bool);
+
+    impl Policy for Fragile {
+        fn description(&self) -> &Description {
+            &self.0
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            if (self.1)(&call.members.extra[0].values) {
+                return Evaluation::native(Err(Fault::new(FaultKind::Trap, "a mistake")));
+            }
+            let count = call.members.len();
+            Evaluation::native(Ok(Reward { points: vec![1; count], reasons: vec![0; count], ..Reward::default() }))
+        }
+
+        fn judge(&self, _: &Call<'_>) -> Evaluation<Judgement> {
+            unreachable!("this is a reward policy")
+        }
+    }
+
+    #[test]
+    fn a_reading_with_which_a_follower_could_break_the_policy_is_found() {
+        let warning = |fails: fn(&[i64]) -> bool| {
+            let policy = Fragile(Description { extra: vec!["reading.temp".into()], ..Description::default() }, fails);
+            let settings = Settings::default();
+            let rehearsal = SyntheticRehearsal {
+                slot: Slot::Reward,
+                policy: &policy,
+                config: "{}",
+                settings: &settings,
+                classes: &[0; 1_100],
+            };
+            rehearsal.run(LONG).fault.map(|fault| fault.to_string())
+        };
+
+        assert_eq!(warning(|_| false), None);
+        let mistakes: [fn(&[i64]) -> bool; 4] = [
+            |values| values.iter().all(|value| *value == MISSING),
+            |values| values.contains(&0),
+            |values| values.iter().try_fold(0_i64, |sum, value| sum.checked_add(*value.max(&0))).is_none(),
+            |values| values.contains(&BOUND) && values.contains(&-BOUND),
+        ];
+        for mistake in mistakes {
+            let warning = warning(mistake).unwrap();
+            assert!(warning.contains("Any follower can send such readings"), "{warning}");
+        }
     }
 
     const LONG: Duration = Duration::from_secs(3_600);

@@ -31,6 +31,7 @@ fn walk(timing: Timing) -> Walk {
         carry: Carry::default(),
         contacts: Vec::new(),
         holdings_digest: None,
+        reading_names: crate::readings::ReadingNames::default(),
     });
     queue.iter().for_each(|node| walk.attach(node));
     walk
@@ -51,6 +52,7 @@ fn run(walk: &mut Walk, answers_us: u64) -> (u64, Vec<NodeId>) {
                 nonce,
                 version: ProtocolVersion::OURS,
                 data: 0,
+                readings: crate::readings::Readings::default(),
                 address: String::new(),
             };
             assert_eq!(walk.receive_pong(&node, &pong, now_us + answers_us), MessageResult::Accepted);

@@ -4,6 +4,7 @@
 //! of them form one table. Partial reports follow the queue of the round's base, and the others the current queue. The
 //! table has the members of both queues, and its first two columns say which of them are in each.
 
+mod readings;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +12,7 @@ use kernel::base::cbor::Codec as _;
 use kernel::base::limits::SEATS;
 use kernel::checks::report::CheckColumns;
 use kernel::checks::result::CheckResult;
+use kernel::readings::{ReadingColumn, ReadingColumns, Reported};
 use kernel::round::{Bits, Indexed, PartialReport, Report};
 use kernel::{Answer, Settle};
 use minicbor::{Decode, Encode};
@@ -22,18 +24,20 @@ use crate::state::rows::pack::Packer;
 const TABLE: &str = "entries";
 
 /// What the supers measured for one member in one round, as policies read it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Measurements {
     /// The lowest round trip of a ping, µs; `None` if no super got an answer.
     pub rtt_us: Option<u32>,
     /// The merged result of its checks; `None` if it was not checked.
     pub check: Option<CheckResult>,
+    /// The `data` and the readings of its pong; `None` if no super got one.
+    pub reported: Option<Reported>,
 }
 
 impl Measurements {
     pub(super) fn of(report: &Report, at: usize) -> Self {
         let check = report.checks.as_ref().and_then(|checks| checks.result(at));
-        Self { rtt_us: Some(report.rtt_us(at)).filter(|us| *us > 0), check }
+        Self { rtt_us: Some(report.rtt_us(at)).filter(|us| *us > 0), check, reported: report.reported(at) }
     }
 }
 
@@ -46,6 +50,9 @@ struct Opened {
     /// `None` for a payload that would not get the same bytes again. Its signature needs them.
     #[cbor(n(1), with = "kernel::base::cbor")]
     partials: Vec<Option<PartialReport>>,
+    /// `None` without readings. Otherwise all reports have [codes](readings) in their place.
+    #[n(2)]
+    units: Option<readings::Units>,
 }
 
 /// The queue whose order a column has.
@@ -63,6 +70,8 @@ enum Kind {
     Data,
     CheckValue,
     CheckDuration,
+    /// The position of the reading's name among those of [`Opened::units`].
+    Reading(usize),
 }
 
 struct Field<'a> {
@@ -112,6 +121,7 @@ pub(super) fn unpack(key: u64, row: &[u8]) -> Result<Option<Settle>, StoreError>
         }
         column.restore_values(values);
     }
+    opened.decode_readings(key)?;
 
     for (signed, partial) in opened.settle.partials.iter_mut().zip(opened.partials) {
         if let Some(partial) = partial {
@@ -138,6 +148,7 @@ pub(super) fn unpack_measurements(key: u64, row: &[u8], at: usize) -> Result<Opt
             column.restore_values(vec![value]);
         }
     }
+    opened.decode_readings(key)?;
     Ok(Some(Measurements::of(&opened.settle.report, 0)))
 }
 
@@ -156,7 +167,20 @@ impl Opened {
             let partial = PartialReport::from_cbor(&signed.payload).ok();
             partial.filter(|partial| partial.payload() == signed.payload).inspect(|_| signed.payload.clear())
         });
-        Self { partials: partials.collect(), settle }
+        let mut opened = Self { partials: partials.collect(), settle, units: None };
+        opened.units = Some(readings::encode(opened.reading_columns())).filter(|units| !units.is_empty());
+        opened
+    }
+
+    fn reading_columns(&mut self) -> Vec<&mut ReadingColumn> {
+        let of_partials = self.partials.iter_mut().flatten().flat_map(|partial| &mut partial.readings.0);
+        self.settle.report.readings.0.iter_mut().chain(of_partials).collect()
+    }
+
+    fn decode_readings(&mut self, key: u64) -> Result<(), StoreError> {
+        let units = self.units.take().unwrap_or_default();
+        readings::decode(self.reading_columns(), &units)
+            .ok_or_else(|| StoreError::damaged(TABLE, key, "a reading has no unit"))
     }
 
     /// For each member of both queues, 1 if it is in the base queue, and 1 if it is in the current one. A settlement
@@ -199,6 +223,7 @@ impl Opened {
         fields.add_others([&mut report.presence, &mut report.facts, &mut report.pinged, &mut report.answered]);
         fields.add_others([&mut report.return_requests]);
         fields.add(Kind::Data, 0, &mut report.data);
+        fields.add_readings(0, &mut report.readings, self.units.as_ref());
         for seat in &mut report.seats {
             fields.add(Kind::RoundTrip, seat.seat.0, &mut seat.rtt);
         }
@@ -219,10 +244,12 @@ impl Opened {
 
         let mut fields = Fields(fields.0, Queue::Base);
         for partial in self.partials.iter_mut().flatten() {
-            let PartialReport { seat, pinged, answered, void, return_requests, rtt, data, checks, .. } = partial;
+            let PartialReport { seat, pinged, answered, void, return_requests, rtt, data, checks, readings, .. } =
+                partial;
             fields.add_others([pinged, answered, void, return_requests]);
             fields.add(Kind::RoundTrip, seat.0, rtt);
             fields.add(Kind::Data, seat.0, data);
+            fields.add_readings(seat.0, readings, self.units.as_ref());
             if let Some(checks) = checks {
                 fields.add_checks(seat.0, &mut checks.columns);
             }
@@ -238,8 +265,20 @@ struct Fields<'a>(Vec<Field<'a>>, Queue);
 
 impl<'a> Fields<'a> {
     fn add(&mut self, kind: Kind, seat: u8, column: &'a mut dyn Column) {
-        let is_measurement = matches!(kind, Kind::RoundTrip | Kind::CheckValue | Kind::CheckDuration);
+        let is_measurement = match kind {
+            Kind::RoundTrip | Kind::CheckValue | Kind::CheckDuration => true,
+            // The merged column is the first of its kind, so it depends on no other.
+            Kind::Data | Kind::Reading(_) => matches!(self.1, Queue::Current),
+            Kind::Other => false,
+        };
         self.0.push(Field { kind, seat, queue: self.1, is_measurement, column });
+    }
+
+    fn add_readings(&mut self, seat: u8, columns: &'a mut ReadingColumns, units: Option<&readings::Units>) {
+        for ReadingColumn { name, values } in &mut columns.0 {
+            let position = units.and_then(|units| units.keys().position(|known| known == name));
+            self.add(position.map_or(Kind::Other, Kind::Reading), seat, values);
+        }
     }
 
     fn add_verdicts(&mut self, columns: [&'a mut dyn Column; 2]) {

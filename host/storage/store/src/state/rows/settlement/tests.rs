@@ -1,4 +1,5 @@
 use kernel::checks::report::{CheckReport, PartialChecks};
+use kernel::readings::MISSING;
 use kernel::round::{SeatReport, SignedPartialReport};
 use kernel::{BanColumns, Digest, RewardColumns, Seat};
 
@@ -61,6 +62,23 @@ fn settlement(members: usize, changes: usize) -> Settle {
     settle
 }
 
+/// Gives each member four readings. A super that pings a member later sees them after a `change`.
+fn add_readings(settle: &mut Settle, mut reading: impl FnMut(usize) -> i64, mut change: impl FnMut(usize) -> i64) {
+    let members = settle.report.len();
+    let column = |name: &str| ReadingColumn { name: name.into(), values: (0..members).map(&mut reading).collect() };
+    settle.report.readings = ReadingColumns(["temp", "pm25", "wind", "rain"].map(column).into());
+
+    for signed in &mut settle.partials {
+        let mut partial: PartialReport = minicbor::decode(&signed.payload).unwrap();
+        partial.readings = settle.report.readings.select(members, |at| partial.pinged.get(at).then_some(at));
+        let values = partial.readings.0.iter_mut().flat_map(|column| column.values.iter_mut().enumerate());
+        for (at, value) in values.filter(|(at, value)| **value != MISSING && partial.seat.0 > u8::from(at % 3 == 0)) {
+            *value += change(at);
+        }
+        signed.payload = partial.payload();
+    }
+}
+
 /// Returns the size of the row.
 fn round_trip(settle: &Settle) -> usize {
     let row = pack(&mut Packer::new(), settle).unwrap();
@@ -77,10 +95,37 @@ fn round_trips_are_stored_once_even_if_the_queue_has_changed() {
 }
 
 #[test]
+fn four_changing_readings_take_less_than_16_bytes_for_each_member() {
+    let mut settle = settlement(5_000, 0);
+    let without = round_trip(&settle);
+
+    let (mut values, mut changes) = (Draw::new(7), Draw::new(8));
+    add_readings(
+        &mut settle,
+        |_| (values.below(6_000) as i64 - 2_000) * 10_000,
+        |_| (changes.below(21) as i64 - 10) * 10_000,
+    );
+    let bytes = round_trip(&settle) - without;
+    assert!(bytes < 16 * 5_000, "{bytes}");
+}
+
+#[test]
+fn any_number_in_a_column_of_readings_is_kept() {
+    let mut settle = settlement(20, 2);
+    add_readings(&mut settle, |at| [MISSING, MISSING + 1, -1, 0, 1, i64::MAX][at % 6], |_| 0);
+    round_trip(&settle);
+    settle.report.readings.0[0].values.pop();
+    settle.report.readings.0[1].name = "wind".into();
+    round_trip(&settle);
+}
+
+#[test]
 fn one_member_has_the_measurements_of_the_whole_report() {
     for (members, changes) in [(1, 0), (6, 1), (300, 0), (300, 30)] {
         let mut settle = settlement(members, changes);
         let draw = &mut Draw::new(5);
+        settle.report.data = (0..members as u64).collect();
+        add_readings(&mut settle, |at| if at % 7 == 0 { MISSING } else { at as i64 * 100_000 - 3_500_000 }, |_| 0);
         for (_, checks) in &mut settle.report.checks.as_mut().unwrap().seats {
             checks.values.fill_with(|| draw.below(20) as i64 - 10);
             checks.durations.fill_with(|| draw.below(3) as u16 * draw.below(9_000) as u16);
@@ -124,7 +169,9 @@ fn the_encoding_is_fixed() {
 
 #[test]
 fn fuzz_settlements_round_trip() {
-    let samples = [settlement(12, 0), settlement(12, 3)].map(|settle| minicbor::to_vec(settle).unwrap());
+    let mut with_readings = settlement(12, 0);
+    add_readings(&mut with_readings, |at| at as i64 * 1_000, |_| 10);
+    let samples = [with_readings, settlement(12, 3)].map(|settle| minicbor::to_vec(settle).unwrap());
     fuzz::check(samples, |bytes| minicbor::decode(bytes).map(|settle| round_trip(&settle)).is_ok());
 }
 
