@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use config::PeerAddress;
-use follower::health::{Health, HealthFailure};
+use follower::health::{Health, HealthFailure, Output};
 use follower::metrics::FollowerMetrics;
 use follower::role::*;
 use kernel::checks::service::Service;
@@ -192,10 +192,10 @@ async fn a_follower_connects_once_it_is_healthy_and_then_stays_connected() {
     health.send_replace(failing.clone());
     follower.wait_for_view(|view| view.health.as_ref() == Some(&failing)).await;
 
-    health.send_replace(Health::Passing { data: Some(812) });
+    health.send_replace(Health::Passing(Output::parse("812")));
     let attach = stub.hello().await;
     assert_eq!(attach.hello.service, service);
-    attach.answer.send(Ok(welcome())).unwrap();
+    attach.answer.send(Ok(Welcome { reading_names: "temp".parse().unwrap(), ..welcome() })).unwrap();
 
     health.send_replace(failing);
     attach.out.send(ToFollower::Ping(ping(41))).unwrap();
@@ -204,10 +204,17 @@ async fn a_follower_connects_once_it_is_healthy_and_then_stays_connected() {
     follower.wait_for_view(|view| view.status.is_some()).await;
     assert_eq!(metrics.pings_answered.get(), 0);
 
-    health.send_replace(Health::Passing { data: Some(813) });
+    health.send_replace(Health::Passing(Output::parse("813")));
     attach.out.send(ToFollower::Ping(ping(42))).unwrap();
     let FromFollower::Pong(pong) = stub.message().await else { panic!("no pong") };
     assert_eq!((pong.nonce, pong.data), (42, 813));
+
+    health.send_replace(Health::Passing(Output::parse(r#"{"temp":-3.5,"wind":2}"#)));
+    for nonce in [43, 44] {
+        attach.out.send(ToFollower::Ping(ping(nonce))).unwrap();
+        let FromFollower::Pong(pong) = stub.message().await else { panic!("no pong") };
+        assert_eq!((pong.data, pong.readings.iter().collect::<Vec<_>>()), (0, vec![("temp", -3_500_000)]));
+    }
 }
 
 #[tokio::test(start_paused = true)]

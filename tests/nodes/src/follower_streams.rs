@@ -222,6 +222,7 @@ fn pong(nonce: u64) -> FromFollower {
         nonce,
         version: ProtocolVersion::OURS,
         data: 1,
+        readings: kernel::readings::Readings::default(),
         address: String::new(),
     })
 }

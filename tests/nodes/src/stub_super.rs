@@ -163,6 +163,7 @@ pub(crate) fn welcome() -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
+        reading_names: kernel::readings::ReadingNames::default(),
     }
 }
 

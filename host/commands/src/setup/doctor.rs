@@ -125,7 +125,11 @@ impl Doctor {
         if config.role == Role::Follower {
             findings.extend(service::check_health(&config).await);
         }
-        findings.extend(network::check(&config).await?);
+
+        // A running follower has the same warnings about its health command, and also knows the cluster's readings.
+        let mut of_network = network::check(&config).await?;
+        of_network.retain(|new| new.check != "health" || findings.iter().all(|known| known.detail != new.detail));
+        findings.extend(of_network);
 
         let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();
         let problems = count(Verdict::Problem);

@@ -3,10 +3,13 @@
 //! A task runs the command and publishes the latest [`Health`]. The role only reads that value, so no ping waits for a
 //! command, and the simulation starts no process.
 
+mod output;
 mod runner;
 
-use api::view::HealthView;
+use api::view::{HealthView, reading_numbers};
 use config::{CommandLine, HealthConfig};
+use kernel::readings::ReadingNames;
+pub use output::Output;
 use prometheus_client::metrics::counter::Counter;
 pub use runner::{HealthFailure, HealthRunner};
 use tokio::sync::watch;
@@ -18,23 +21,20 @@ pub enum Health {
     /// The first run has not ended.
     #[default]
     Pending,
-    Passing {
-        /// The number that the command printed.
-        data: Option<u64>,
-    },
+    Passing(Output),
     Failing(HealthFailure),
 }
 
 impl Health {
     pub const fn is_passing(&self) -> bool {
-        matches!(self, Self::Passing { .. })
+        matches!(self, Self::Passing(_))
     }
 
     /// Why the follower answers no pings, in words that anybody may read; `None` if it answers.
     pub fn problem(&self) -> Option<String> {
         match self {
             Self::Pending => Some("the health command has not ended yet".into()),
-            Self::Passing { .. } => None,
+            Self::Passing(_) => None,
             Self::Failing(failure) => Some(failure.public_text()),
         }
     }
@@ -43,12 +43,26 @@ impl Health {
     pub fn problem_for_owner(&self) -> Option<String> {
         if let Self::Failing(failure) = self { Some(failure.to_string()) } else { self.problem() }
     }
-}
 
-impl From<&Health> for HealthView {
-    fn from(health: &Health) -> Self {
-        let data = if let Health::Passing { data } = health { *data } else { None };
-        Self { ok: health.is_passing(), why: health.problem(), data }
+    /// What anybody may read. `kept` has the cluster's readings, if a super has named them.
+    pub(crate) fn public_view(&self, kept: Option<&ReadingNames>) -> HealthView {
+        HealthView {
+            ok: self.is_passing(),
+            why: self.problem(),
+            data: self.output().and_then(|output| output.data),
+            readings: None,
+            warnings: self.output().map(|output| output.warnings(kept)).unwrap_or_default(),
+        }
+    }
+
+    /// Like [`Self::public_view`], with what the command printed.
+    pub(crate) fn view_for_owner(&self, kept: Option<&ReadingNames>) -> HealthView {
+        let readings = self.output().map(|output| reading_numbers(&output.readings));
+        HealthView { why: self.problem_for_owner(), readings, ..self.public_view(kept) }
+    }
+
+    const fn output(&self) -> Option<&Output> {
+        if let Self::Passing(output) = self { Some(output) } else { None }
     }
 }
 
@@ -63,15 +77,22 @@ pub(crate) async fn monitor(
     let mut runner = HealthRunner::new(command, config.timeout);
     let mut has_passed = false;
     let mut logged_failure = None::<HealthFailure>;
+    let mut logged_warnings = Vec::<String>::new();
 
     loop {
         let latest = match runner.run().await {
-            Ok(data) => {
+            Ok(output) => {
                 if logged_failure.take().is_some() || !has_passed {
-                    tracing::info!(data, "the health command passes; answering pings");
+                    tracing::info!(data = output.data, "the health command passes; answering pings");
                 }
                 has_passed = true;
-                Health::Passing { data }
+
+                let warnings = output.warnings(None);
+                for why in warnings.iter().filter(|why| !logged_warnings.contains(*why)) {
+                    tracing::warn!(why = why.as_str(), "ignoring output of the health command");
+                }
+                logged_warnings = warnings;
+                Health::Passing(output)
             }
             Err(failure) => {
                 failures.inc();

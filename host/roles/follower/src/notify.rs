@@ -150,7 +150,7 @@ impl ServiceAlerts {
             Some(Health::Failing(failure)) => {
                 change(&mut self.is_unhealthy, Kind::Alert, "answers no pings", Some(failure.to_string()));
             }
-            Some(Health::Passing { .. }) => change(&mut self.is_unhealthy, Kind::Resolved, "is healthy again", None),
+            Some(Health::Passing(_)) => change(&mut self.is_unhealthy, Kind::Resolved, "is healthy again", None),
             None if view.is_attached() => change(&mut self.is_unhealthy, Kind::Resolved, "answers pings again", None),
             Some(Health::Pending) | None => {}
         }
@@ -335,7 +335,7 @@ mod tests {
             (failing(), Some("answers no pings: the health command did not end within 100 ms".into())),
             (health(Health::Pending), None),
             (failing(), None),
-            (health(Health::Passing { data: None }), Some("is healthy again".into())),
+            (health(Health::Passing(crate::health::Output::default())), Some("is healthy again".into())),
             (
                 checked(Standing::Warned, CheckOutcome::Failed),
                 Some(format!("fails the checks of its service, and does not count as up: {cause}")),

@@ -11,6 +11,7 @@ use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
 use kernel::members::HelloRejection;
+use kernel::readings::ReadingNames;
 use net::cluster_time::system_time_ms;
 use records::RecordsPart;
 use records::metrics::add_records_behind;
@@ -131,7 +132,7 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
         clock_off_ms: follower.clock_off_ms,
         service: follower.service.as_ref().map(ServiceView::from),
         checks: last_status.and_then(|last| Some(MemberChecks::own(last.status.round, last.checks.as_ref()?))),
-        health: follower.health.as_ref().map(|health| health_view(health, addresses)),
+        health: follower.health.as_ref().map(|health| health_view(health, follower.reading_names.as_ref(), addresses)),
         super_url: follower.super_url().map(Into::into),
         last_incident: follower.last_incident.clone(),
         maintenance: window.map(|window| MaintenanceWindow::at(window, now_ms)),
@@ -147,10 +148,10 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
 }
 
 /// On a follower, only its owner's token shows addresses, so the same readers get the command's output.
-fn health_view(health: &Health, addresses: Addresses) -> HealthView {
+fn health_view(health: &Health, kept: Option<&ReadingNames>, addresses: Addresses) -> HealthView {
     match addresses {
-        Addresses::Shown => HealthView { why: health.problem_for_owner(), ..health.into() },
-        Addresses::Hidden => health.into(),
+        Addresses::Shown => health.view_for_owner(kept),
+        Addresses::Hidden => health.public_view(kept),
     }
 }
 

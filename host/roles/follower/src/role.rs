@@ -34,7 +34,7 @@ use futures_util::future::try_join_all;
 use kernel::base::random::Random;
 use kernel::checks::service::Service;
 use kernel::members::HelloRejection;
-use kernel::readings::Reported;
+use kernel::readings::{ReadingNames, Reported};
 use kernel::{ClusterId, NodeId, ProtocolVersion, RoundId};
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
@@ -152,6 +152,8 @@ pub struct FollowerView {
     pub service: Option<Service>,
     /// The latest result of the health command; `None` if there is no such command.
     pub health: Option<Health>,
+    /// The readings that the supers keep, as of the last welcome; `None` before the first one.
+    pub reading_names: Option<ReadingNames>,
     /// The public URLs that supers have announced, with their keys.
     pub super_urls: Vec<(NodeId, String)>,
     /// Its current or latest incident.

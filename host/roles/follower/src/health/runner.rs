@@ -18,6 +18,8 @@ use tokio::net::unix::pipe;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::Output;
+
 /// Bytes that are kept from the end of each output.
 const OUTPUT_BYTES: usize = 4_096;
 /// Time to read the rest of the output after the program has ended. A child that left the process group can keep the
@@ -89,8 +91,8 @@ impl HealthRunner {
         Self { command, time_limit, killed: None }
     }
 
-    /// Runs the command once, and returns the number that it printed. No process of its group outlives the run.
-    pub fn run(&mut self) -> BoxFuture<'_, Result<Option<u64>, HealthFailure>> {
+    /// Runs the command once, and returns what it printed. No process of its group outlives the run.
+    pub fn run(&mut self) -> BoxFuture<'_, Result<Output, HealthFailure>> {
         Box::pin(async move {
             if let Some(killed) = self.killed.take() {
                 let _status = killed.await;
@@ -110,7 +112,7 @@ impl HealthRunner {
             let [stdout, stderr] =
                 [&mut stdout, &mut stderr].map(|bytes| String::from_utf8_lossy(bytes.make_contiguous()));
             if status.success() {
-                return Ok(parse_number(stdout.trim()));
+                return Ok(Output::parse(&stdout));
             }
 
             let line = stdout.lines().chain(stderr.lines()).map(str::trim).rfind(|line| !line.is_empty());
@@ -181,11 +183,6 @@ async fn read_end(pipe: Option<OwnedFd>, end: &mut VecDeque<u8>) {
     }
 }
 
-/// Nodes of blockchains report their height in hex.
-fn parse_number(text: &str) -> Option<u64> {
-    text.strip_prefix("0x").map_or_else(|| text.parse().ok(), |hex| u64::from_str_radix(hex, 16).ok())
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -200,7 +197,7 @@ mod tests {
     }
 
     async fn result(script: &str) -> Result<Option<u64>, String> {
-        shell(script, Path::new(""), LONG).run().await.map_err(|failure| failure.to_string())
+        shell(script, Path::new(""), LONG).run().await.map(|output| output.data).map_err(|failure| failure.to_string())
     }
 
     #[tokio::test]
@@ -248,7 +245,7 @@ mod tests {
     async fn no_child_outlives_a_run() {
         for (end, is_abandoned) in [("exit 0", false), ("wait", true)] {
             let folder = tempfile::tempdir().unwrap();
-            assert_eq!(shell("mkfifo alive", folder.path(), LONG).run().await, Ok(None));
+            assert_eq!(shell("mkfifo alive", folder.path(), LONG).run().await, Ok(Output::default()));
             let alive = folder.path().join("alive");
 
             let mut runner = shell(&format!("exec 3>alive; sleep 600 & echo >&3; {end}"), folder.path(), LONG);
@@ -259,7 +256,7 @@ mod tests {
             if is_abandoned {
                 running.abort();
             } else {
-                assert_eq!(running.await.unwrap(), Ok(None));
+                assert_eq!(running.await.unwrap(), Ok(Output::default()));
             }
             assert_eq!(timeout(LONG, pipe.read_to_end(&mut Vec::new())).await.unwrap().unwrap(), 0);
         }

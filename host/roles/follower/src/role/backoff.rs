@@ -125,6 +125,7 @@ mod tests {
             policies: None,
             time_ms: None,
             public_url: None,
+            reading_names: kernel::readings::ReadingNames::default(),
         }
     }
 

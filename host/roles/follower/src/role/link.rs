@@ -9,6 +9,7 @@ use api::events::EventKind;
 use config::PeerAddress;
 use kernel::base::format::format_duration;
 use kernel::members::HelloRejection;
+use kernel::readings::{ReadingNames, Reported};
 use kernel::{ClusterId, Genesis};
 use net::dial;
 use parking_lot::{Mutex, MutexGuard};
@@ -124,14 +125,15 @@ impl SharedState {
         self.settings.platform.time_ms()
     }
 
-    /// The `data` of a pong: the number of the health command, or else how long the follower has been running, s.
+    /// The content of a pong. Without a health command, `data` is how long the follower has been running, s.
     /// `None` if the follower must not answer.
-    pub fn pong_data(&self) -> Option<u64> {
-        match self.settings.health.as_ref().map(|health| health.borrow()).as_deref() {
-            Some(Health::Passing { data: Some(data) }) => Some(*data),
-            Some(Health::Passing { data: None }) | None => Some(self.started.elapsed().as_secs()),
-            Some(Health::Pending | Health::Failing(_)) => None,
-        }
+    pub fn reported(&self, kept: &ReadingNames) -> Option<Reported> {
+        let reported = match self.settings.health.as_ref().map(|health| health.borrow()).as_deref() {
+            Some(Health::Passing(output)) => output.reported(kept),
+            Some(Health::Pending | Health::Failing(_)) => return None,
+            None => Reported { data: self.started.elapsed().as_secs(), ..Reported::default() },
+        };
+        Some(self.settings.faults.reported().unwrap_or(reported))
     }
 
     /// Waits for the first pass of the health command. A node that has said goodbye gets neither strikes nor points until

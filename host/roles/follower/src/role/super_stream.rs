@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::base::format::format_duration;
+use kernel::readings::Reported;
 use kernel::round::Presence;
 use kernel::{ClusterId, Genesis, NodeId, RoundId, Standing};
 use net::dial;
@@ -244,6 +245,7 @@ impl SuperStream<'_> {
             view.keys_changed_at = welcome.keys_changed_at;
             view.may_have_records = welcome.validator_set_version > 0 || welcome.had_validators;
             view.reconnect_spread_ms = welcome.reconnect_spread_ms;
+            view.reading_names = Some(welcome.reading_names);
             view.refused = None;
             view.failed = None;
             view.clock_off_ms = shared.update_absence(|absence| absence.clock_off_ms());
@@ -361,7 +363,8 @@ impl SuperStream<'_> {
     fn answer(&self, ping: Ping) {
         let settings = &self.shared.settings;
         let faults = settings.faults.current();
-        let Some(data) = self.shared.pong_data() else { return };
+        let kept = self.shared.view.borrow().reading_names.clone().unwrap_or_default();
+        let Some(Reported { data, readings }) = self.shared.reported(&kept) else { return };
         if faults.mute {
             return;
         }
@@ -372,6 +375,7 @@ impl SuperStream<'_> {
             nonce: ping.nonce,
             version: faults.version.unwrap_or(version::OURS),
             data,
+            readings,
             address: settings.address.clone(),
         }));
         if is_answered {

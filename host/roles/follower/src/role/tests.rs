@@ -120,6 +120,7 @@ impl Stream {
             policies: None,
             time_ms: None,
             public_url: None,
+            reading_names: ReadingNames::default(),
         };
         self.0.send(ToFollower::Welcome(welcome)).unwrap();
     }

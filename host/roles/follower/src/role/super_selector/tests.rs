@@ -48,6 +48,7 @@ fn welcome(observers: u32) -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
+        reading_names: kernel::readings::ReadingNames::default(),
     }
 }
 
