@@ -41,6 +41,7 @@ mod policies;
 mod pool;
 mod queue;
 mod reach;
+mod readings;
 mod records;
 mod reliability;
 mod restore;
@@ -122,6 +123,7 @@ pub use pool::{
 };
 pub use queue::{Outdated, Queue, QueueEntry};
 pub use reach::{HistoryNeed, HistoryReach};
+pub use readings::{PolicyReadings, ReportedView, reading_numbers, readings_text};
 pub use records::{
     CertificateView, ImportRefusal, ImportedRecords, RecordFeeView, RecordRange, RecordView, RecordsPage, RefusedBatch,
     SignatureView, SignedTimeView, Submitted, header_text, signature_text,

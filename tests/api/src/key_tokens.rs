@@ -34,7 +34,7 @@ fn token_for(n: u8, cluster: &str, expires_ms: u64) -> String {
         .to_string()
 }
 
-fn token(rig: &Rig, n: u8) -> String {
+pub(super) fn token(rig: &Rig, n: u8) -> String {
     token_for(n, &rig.cluster(), rig.group.now_ms() + 3_600_000)
 }
 

@@ -46,6 +46,7 @@ mod payouts;
 mod pool;
 mod problems;
 mod reach;
+mod readings;
 mod reads;
 mod response_times;
 mod rig;

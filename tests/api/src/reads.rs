@@ -301,6 +301,7 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         warnings: Default::default(),
         shared: Default::default(),
         refused: Default::default(),
+        readings: None,
     };
     for (name, role, count) in [
         (Some("zzz"), None, 0),

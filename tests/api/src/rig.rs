@@ -506,7 +506,7 @@ pub async fn ask(router: &Router, request: Request<Body>) -> Answer {
 }
 
 /// The description of all policies of the rig.
-fn description() -> Description {
+pub fn description() -> Description {
     let reasons = vec!["missed".into(), "answered".into()];
     Description { name: "rule".into(), version: "1.0.0".into(), reasons, ..Description::default() }
 }

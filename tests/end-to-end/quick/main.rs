@@ -58,6 +58,7 @@ mod policy_previews;
 mod profile;
 mod quota;
 mod readers;
+mod readings;
 mod rejections;
 mod restores;
 mod rules;

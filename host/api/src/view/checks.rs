@@ -1,6 +1,7 @@
 //! Services and their checks as JSON.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use kernel::checks::CheckMode;
 use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
@@ -281,6 +282,12 @@ pub struct HealthView {
     pub ok: bool,
     /// Why the last run failed; null if it succeeded.
     pub why: Option<String>,
-    /// The number that the command printed, which pongs carry as `data`; null if it printed none.
+    /// The number that the command printed, which pongs carry as `data`; null if it printed none, and `data` is then 0.
     pub data: Option<u64>,
+    /// The readings that the command printed; null if it failed, or without the token of this node.
+    #[schema(value_type = Option<BTreeMap<String, f64>>)]
+    pub readings: Option<BTreeMap<String, serde_json::Number>>,
+    /// Why output that looks like a reading is not sent, or not kept by the supers.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }

@@ -75,11 +75,12 @@ impl Difference {
     /// The difference of one setting, from its values as text. `before` and `after` have the other settings.
     pub fn of_setting(key: &str, (old, before): (&str, &Settings), (new, after): (&str, &Settings)) -> Self {
         let side = |text, others| {
-            let value = settings::value(text);
+            let value = settings::value(key, text);
             let readable = value.as_u64().and_then(|number| settings::readable(key, number, others));
             Side { value, readable, missing: "none" }
         };
         let meaning = Settings::KEYS.iter().find(|known| known.name == key).map(|known| known.doc);
+        let meaning = if key == Settings::READING_NAMES { Some(Settings::READING_NAMES_DOC) } else { meaning };
         Self::new(key, side(old, before), side(new, after), meaning)
     }
 

@@ -27,6 +27,9 @@ pub struct Explanation {
     pub summary: Option<RoundSummary>,
     /// What the supers saw; null if the member was not in the queue, or if this is no longer stored.
     pub seen: Option<SeenView>,
+    /// The readings that the policies read; null if they read none, if these are no longer stored, or if the client may
+    /// not see readings.
+    pub reported: Option<super::PolicyReadings>,
     /// What the supers saw in this round, as in `now`; null if the member was out, or if history has deleted the round.
     pub observation: Option<Cow<'static, str>>,
     /// This round in one word, as in `now`; null if `observation` is.
@@ -369,7 +372,7 @@ pub struct Claims {
 /// Sentences about one subject, in parts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Section {
-    /// `now`, `outages`, `seen`, `checks`, `decided`, `keys`, `uptime` or `claims`.
+    /// `now`, `outages`, `seen`, `checks`, `readings`, `decided`, `keys`, `uptime` or `claims`.
     pub kind: Cow<'static, str>,
     /// The subject, without a time.
     pub title: String,

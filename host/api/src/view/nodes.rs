@@ -16,8 +16,8 @@ use wire::records::NodeInfo;
 use super::explanation::RoundExcuse;
 use super::lists::{ListMembership, labels_of};
 use super::{
-    CheckView, FormerKey, MemberChecks, NodeWarning, PageLinks, ReliabilityColumns, StateView, format_ip, non_empty,
-    nonzero_round,
+    CheckView, FormerKey, MemberChecks, NodeWarning, PageLinks, ReliabilityColumns, ReportedView, StateView, format_ip,
+    non_empty, nonzero_round,
 };
 use crate::pool::url_of;
 
@@ -52,6 +52,8 @@ pub struct NodeObservation {
     pub refusal: Option<Refusal>,
     /// What the policies and the cluster's settings mean for it.
     pub warnings: Vec<Warning>,
+    /// What it has reported in the last settled round.
+    pub reported: ReportedView,
 }
 
 impl NodeObservation {
@@ -151,6 +153,9 @@ pub struct NodeView {
     /// Time since it last answered a super, ms; estimated if it has no stream to this one. For a node that failed checks
     /// before it fell silent, the estimate begins when it was last up. Null for a super, or if there is no such time.
     pub last_answer_ago_ms: Option<u64>,
+    /// What a follower has reported in the last settled round.
+    #[serde(flatten)]
+    pub reported: ReportedView,
     /// Uptimes and forecast.
     #[serde(flatten)]
     pub reliability: ReliabilityColumns,
@@ -230,6 +235,7 @@ impl NodeView {
             rtt_us: observation.rtt_us.or(settled_rtt),
             last_answer_ago_ms: last_answer_ms(member, observation, state)
                 .map(|at| observation.now_ms.saturating_sub(at)),
+            reported: observation.reported.clone(),
             reliability: ReliabilityColumns::of(member, state),
             outdated: observation.accepted_versions.clone(),
             endpoint: profile

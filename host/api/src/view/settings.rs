@@ -72,12 +72,14 @@ impl SettingsView {
 }
 
 fn values(settings: &Settings) -> BTreeMap<Cow<'static, str>, Value> {
-    settings.entries().into_iter().map(|(key, text)| (key.into(), value(&text))).collect()
+    settings.entries().into_iter().map(|(key, text)| (key.into(), value(key, &text))).collect()
 }
 
 /// The JSON value of a setting's text.
-pub(super) fn value(text: &str) -> Value {
+pub(super) fn value(key: &str, text: &str) -> Value {
     match text {
+        // A reading may have the name `true`.
+        _ if key == Settings::READING_NAMES => text.into(),
         "true" => Value::Bool(true),
         "false" => Value::Bool(false),
         digits => digits.parse::<u64>().map_or_else(|_| text.into(), Value::from),
@@ -100,7 +102,7 @@ pub(super) fn readable(key: &str, number: u64, others: &Settings) -> Option<Stri
     Some(unit.readable(effective, others.interval_ms))
 }
 
-/// The settings that are numbers, booleans or words: all except `cluster.accept_versions`.
+/// The settings that are numbers, booleans or words: all except `cluster.accept_versions` and `readings.names`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SettingKeys {
     /// One entry for each setting.

@@ -1,6 +1,6 @@
 //! The rows about a service and its checks, for `nodes NODE` and `status`.
 
-use api::view::{ChecksStatus, HealthView, MemberChecks, NodeDetail, ServiceView};
+use api::view::{ChecksStatus, HealthView, MemberChecks, NodeDetail, ServiceView, readings_text};
 
 use crate::text::{field, pluralize};
 
@@ -51,7 +51,15 @@ pub(super) fn service_text(service: &ServiceView) -> String {
     format!("port {}{}{path}{name}", service.port, if service.tls { " with TLS" } else { "" })
 }
 
-pub(super) fn health_text(health: &HealthView) -> String {
+pub(super) fn health_rows(health: &HealthView) -> Rows {
+    let mut rows = vec![("health", health_text(health))];
+    let readings = health.readings.as_ref().filter(|readings| !readings.is_empty());
+    rows.extend(readings.map(|readings| ("readings", field(&readings_text(readings)))));
+    rows.extend(health.warnings.iter().map(|warning| ("health output", field(warning))));
+    rows
+}
+
+fn health_text(health: &HealthView) -> String {
     match (&health.why, health.data) {
         (Some(why), _) => format!("answering no pings: {why}"),
         (None, Some(data)) => format!("passes, with data {data}"),

@@ -193,7 +193,7 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
         ("maintenance", format!("{} from {} to {}", field(&window.status), time(window.start_ms), time(window.end_ms)))
     }));
 
-    rows.extend(own.health.as_ref().map(|health| ("health", checks::health_text(health))));
+    rows.extend(own.health.iter().flat_map(checks::health_rows));
     rows.extend(own.service.as_ref().map(|service| ("service", checks::service_text(service))));
     rows.extend(own.checks.iter().flat_map(|own| checks::result_rows(own, false)));
     rows.extend(policy_rows(own.rules.as_ref(), settled));

@@ -21,6 +21,7 @@ use supernode::group::GroupError;
 
 use crate::nodes::pool::PoolCache;
 use crate::nodes::queue_order::QueueOrders;
+use crate::nodes::readings::ReadingsCache;
 use crate::points::statement_trees::StatementTrees;
 use crate::policies::decisions::RewardCache;
 use crate::response::{Freshness, ReadResponse};
@@ -38,6 +39,7 @@ pub struct Caches {
     pub strips: RoundCache,
     pub uptimes: RoundCache,
     pub latest_decisions: RoundCache,
+    pub readings: ReadingsCache,
     pub rewards: RewardCache,
     pub queue_orders: QueueOrders,
     pub statement_trees: StatementTrees,

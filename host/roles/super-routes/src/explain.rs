@@ -25,8 +25,8 @@ use api::view::explanation::{
 };
 use api::view::{
     Cause, CauseKind, FaultView, FormerKey, KeyView, LastRound, ListMembership, MaintenanceWindow, MemberChecks,
-    MoveView, NodeObservation, NodeWarning, RefusalView, ReliabilityView, RoundSummary, StateView, last_success_ms,
-    name_of, non_empty, nonzero_round,
+    MoveView, NodeObservation, NodeWarning, PolicyReadings, RefusalView, ReliabilityView, RoundSummary, StateView,
+    last_success_ms, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
 use kernel::checks::CheckMode;
@@ -78,6 +78,8 @@ pub struct Reader {
     pub shows_addresses: bool,
     /// Whether other members may be named. A key in a private network reads only about its own nodes.
     pub shows_others: bool,
+    /// The value of `rest.public_inputs`.
+    pub public_inputs: bool,
 }
 
 /// What the sentences and the advice need besides the JSON.
@@ -194,7 +196,7 @@ pub fn explain(
     round: Option<RoundId>,
     outlook: &Outlook,
     mut observation: NodeObservation,
-    Reader { caller, shows_addresses, shows_others }: Reader,
+    Reader { caller, shows_addresses, shows_others, public_inputs }: Reader,
 ) -> Result<Explanation, ExplainError> {
     let found = cluster.read_state(|state| {
         let member = state.members.get(&node)?;
@@ -231,6 +233,7 @@ pub fn explain(
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
             seen: stored.grounds.as_ref().map(|grounds| seen(grounds, explained_checks, state)),
+            reported: policies.readings.filter(|_| caller.sees_readings(&node, public_inputs, state)),
             observation: stored.facts.map(|facts| facts.observation.name().into()),
             condition: stored.facts.map(|facts| facts.condition.name().into()),
             excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| RoundExcuse::of(excuse, state)),
@@ -291,6 +294,7 @@ struct PolicyAnswers {
     check: Option<PolicyPart>,
     /// The ban policy's answer; `None` if the policy did not see the member, or failed.
     verdict: Option<VerdictView>,
+    readings: Option<PolicyReadings>,
 }
 
 impl PolicyAnswers {
@@ -312,8 +316,24 @@ impl PolicyAnswers {
             strikes: verdict.strikes,
             rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
         });
-        Ok(Self { ban, reward, check, verdict })
+        Ok(Self { ban, reward, check, verdict, readings: policy_readings(store, stored)? })
     }
+}
+
+/// The member's readings that the reward or the ban policy has requested in the explained round.
+fn policy_readings(store: &Store, stored: &StoredRound) -> Result<Option<PolicyReadings>, StoreError> {
+    // A round whose settlement is deleted has no sightings.
+    let Some(grounds) = stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) else {
+        return Ok(None);
+    };
+
+    let mut names = Vec::new();
+    for policy in Slot::OF_ROUNDS.into_iter().filter_map(|slot| stored.policy(slot)) {
+        if let Some(row) = store.past_policy(policy)? {
+            names.extend(row.description.readings());
+        }
+    }
+    Ok(PolicyReadings::of(names, grounds.readings.as_ref()))
 }
 
 /// The checks of the member's service in the explained round and in the last settled one.

@@ -16,6 +16,7 @@ pub(crate) mod overview;
 pub mod pool;
 pub(crate) mod queue;
 pub(crate) mod queue_order;
+pub mod readings;
 pub(crate) mod removal;
 pub(crate) mod strips;
 pub(crate) mod summary;
@@ -57,8 +58,8 @@ pub async fn node(
     PathParam(node): PathParam<NodeId>,
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<NodeDetail>, Problem> {
-    let observations = Observations::read(&app, caller)?;
     let freshness = app.await_freshness(query.level()).await?;
+    let observations = Observations::with_readings(&app, caller).await?;
 
     let earlier_checks = read_earlier_checks(&app, node).await?;
     let read = app.read(freshness, move |state| FoundNode::of(&node, &observations, earlier_checks, state));

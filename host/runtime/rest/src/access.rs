@@ -183,8 +183,18 @@ impl Caller {
 
     /// Whether the client may see the current payout address of a member.
     pub fn sees_payout_address(self, node: &NodeId, state: &State) -> bool {
-        let is_own = |key| state.members.get(node).is_some_and(|member| member.belongs_to(node, key));
-        !state.hides_payout_addresses() || self.is_operator() || self.key().is_some_and(is_own)
+        !state.hides_payout_addresses() || self.is_operator() || self.owns(node, state)
+    }
+
+    /// Whether the client may see the readings and the `data` of a member. They are inputs of policies, which
+    /// `rest.public_inputs` can give to everyone.
+    pub fn sees_readings(self, node: &NodeId, public_inputs: bool, state: &State) -> bool {
+        public_inputs || self.is_operator() || self.owns(node, state)
+    }
+
+    /// Whether the client has the key of a member, or of its owner.
+    fn owns(self, node: &NodeId, state: &State) -> bool {
+        self.key().zip(state.members.get(node)).is_some_and(|(key, member)| member.belongs_to(node, key))
     }
 
     async fn of(app: &App, parts: &mut Parts) -> Result<Self, Problem> {

@@ -93,6 +93,7 @@ const FILES: &[(&str, &str)] = embed![
     "parts/policy-actions.js",
     "parts/policy-config.js",
     "parts/pool.js",
+    "parts/readings.js",
     "parts/record-list.js",
     "parts/response-times.js",
     "parts/setting-actions.js",

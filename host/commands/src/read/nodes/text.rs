@@ -55,6 +55,11 @@ fn labels_text(node: &NodeView) -> String {
     field(&labels)
 }
 
+fn readings_text(node: &NodeView) -> String {
+    let readings = node.reported.readings.as_ref().filter(|readings| !readings.is_empty());
+    field(&readings.map(api::view::readings_text))
+}
+
 /// What is wrong with a node, with a standing that its state does not show.
 fn cause_text(node: &NodeView) -> String {
     let Some(standing) = node.standing.as_deref() else {
@@ -121,9 +126,15 @@ pub(super) fn sorted_nodes_text(nodes: &[NodeView], uptimes: Option<&Uptimes>, s
     if nodes.iter().any(|node| !node.labels.is_empty()) {
         add("labels", &labels_text);
     }
+    if nodes.iter().any(|node| readings_text(node) != NONE) {
+        add("readings", &readings_text);
+        if nodes.iter().any(|node| node.reported.data.as_deref().is_some_and(|data| data != "0")) {
+            add("data", &|node| field(&node.reported.data));
+        }
+    }
     add("cause", &cause_text);
 
-    let mut columns = Columns::new(&headings).hiding_first(&["list", "role", "key", "labels"]);
+    let mut columns = Columns::new(&headings).hiding_first(&["data", "list", "role", "key", "labels"]);
     for row in rows {
         columns.row(row);
     }
@@ -182,6 +193,8 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
         ("joined in round", field(&node.joined_round)),
         ("last answer", duration_text(node.last_answer_ago_ms)),
         ("rtt", rtt(node.rtt_us)),
+        ("readings", readings_text(node)),
+        ("data", field(&node.reported.data)),
         ("class", field(&detail.class)),
         ("owner", if is_unclaimed { UNCLAIMED.into() } else { field(&node.owner) }),
         ("balance", field(&detail.earned)),
@@ -245,6 +258,15 @@ mod tests {
     use super::*;
     use crate::client::decode;
     use crate::text::testing::{KEY, check};
+
+    #[test]
+    fn readings_and_data_are_shown_if_a_node_has_them() {
+        let reported =
+            decode(&serde_json::json!({ "readings": { "temp": -3.5, "pm25": 7 }, "data": "18446744073709551615" }));
+        let table = nodes_text(&[NodeView { reported: reported.unwrap(), ..NodeView::default() }]);
+        assert!(table.contains("pm25 7, temp -3.5  18446744073709551615"), "{table}");
+        assert!(!nodes_text(&[follower()]).contains("readings"));
+    }
 
     fn in_state(state: NodeState) -> StateView {
         StateView { state: Some(state), ..StateView::default() }

@@ -61,6 +61,7 @@ pub async fn explain(
         caller,
         shows_addresses: app.shows_addresses(caller),
         shows_others: caller.only_about(&app).is_none(),
+        public_inputs: part.public_inputs,
     };
 
     let work = app.capacity.explanations.run(app.capacity_timeout(), move || {

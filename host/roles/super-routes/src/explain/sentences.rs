@@ -66,10 +66,17 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
             &format!("Checks of the service in round {round}"),
             checks::in_round(explanation, background),
         ),
+        evidence("readings", &format!("Readings in round {round}"), readings(explanation)),
         evidence("decided", "What was decided", decided(explanation, background)),
         evidence("keys", "Keys", situation::keys(&explanation.now)),
     ];
     all.into_iter().filter(|section| !section.sentences.is_empty()).collect()
+}
+
+fn readings(explanation: &Explanation) -> Vec<Sentence> {
+    let Some(reported) = &explanation.reported else { return Vec::new() };
+    let data = reported.data.as_ref().map(|data| format!(" The node's data was {data}.")).unwrap_or_default();
+    vec![format!("The policies read {}.{data}", reported.text()).into()]
 }
 
 fn section(kind: &'static str, title: &str, sentences: Vec<Sentence>) -> Section {

@@ -297,7 +297,14 @@ fn read_grounds(
     let position = RoundKeys::read(cluster, store, record)?.and_then(|keys| keys.position(at));
     Ok(match (store.settlement(record.round)?, position) {
         (Some(settle), Some(position)) => Grounds::of(&settle, position, &settle.observers()),
-        _ => Grounds { presence: presence(record, at), facts: 0, sightings: Vec::new(), verdict: None, checks: None },
+        _ => Grounds {
+            presence: presence(record, at),
+            facts: 0,
+            sightings: Vec::new(),
+            verdict: None,
+            checks: None,
+            readings: None,
+        },
     })
 }
 

@@ -148,7 +148,12 @@ impl Run {
             Some(state.meta.settled),
             &outlook,
             observation,
-            super::Reader { caller: rest::access::Caller::default(), shows_addresses: true, shows_others: true },
+            super::Reader {
+                caller: rest::access::Caller::default(),
+                shows_addresses: true,
+                shows_others: true,
+                public_inputs: false,
+            },
         )
         .unwrap()
     }

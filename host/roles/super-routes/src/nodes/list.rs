@@ -281,15 +281,15 @@ pub async fn nodes(
 ) -> Result<ReadResponse<Nodes>, Problem> {
     query.check()?;
     let limit = query.limit(MAX_PAGE_ITEMS)?;
-    let observations = Observations::read(&app, caller)?;
     let order = query.sort.as_deref().map(Order::parse).transpose()?;
 
     // The links of a page in key order can name any member. A caller that may see only its own nodes therefore gets a
     // sorted page, even if it asks for no order.
-    let may_see_all = observations.only_about.is_none();
+    let may_see_all = caller.only_about(&app).is_none();
     if order.is_none() && may_see_all {
         let seek = query.seek::<NodeId>()?;
         let freshness = app.await_freshness(query.level()).await?;
+        let observations = Observations::with_readings(&app, caller).await?;
         let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
             page(state, &query, &observations, seek, limit, MAX_ROWS_READ)
         });
@@ -298,6 +298,7 @@ pub async fn nodes(
 
     let page = SortedPage::new(order.is_some_and(|order| order.is_descending), query.seek()?, limit);
     let freshness = app.await_freshness(query.level()).await?;
+    let observations = Observations::with_readings(&app, caller).await?;
     let sorted = SortedNodes { query, order, observations, page };
     app.fold_members(freshness, sorted, SortedNodes::add_member, SortedNodes::finish).await
 }

@@ -19,6 +19,7 @@ use wire::records::NodeInfo;
 
 use crate::App;
 use crate::nodes::pool::is_published;
+use crate::nodes::readings::LatestReadings;
 
 /// Live data of this super about all nodes.
 #[derive(Clone, Debug)]
@@ -47,6 +48,8 @@ pub struct Observations {
     pub shared: SharedFacts,
     /// All members that this super refuses. `shared` may have only some of them.
     pub refused: RefusedMembers,
+    /// `None` if the answer shows no readings.
+    pub readings: Option<LatestReadings>,
 }
 
 impl Observations {
@@ -71,7 +74,14 @@ impl Observations {
             warnings: Arc::clone(&part.warnings.borrow()),
             shared: part.hub.bulletins().facts(),
             refused: part.alerts.refused_members().clone(),
+            readings: None,
         })
+    }
+
+    /// Like [`Self::read`], with the readings that the client may see.
+    pub(crate) async fn with_readings(app: &App, caller: Caller) -> Result<Self, Problem> {
+        let readings = LatestReadings::read(app, caller).await?;
+        Ok(Self { readings, ..Self::read(app, caller)? })
     }
 
     /// The supers, validators and bootstrap nodes that this super knows, unless they are also members.
@@ -128,7 +138,7 @@ impl Observations {
         others.fold(0, |bits, row| bits | 1_u8.checked_shl(row.seat.0.into()).unwrap_or(0))
     }
 
-    /// Like [`Self::of_node`], with the member's checks, its place in the pool and its warnings. Filters and orders
+    /// Like [`Self::of_node`], with the member's checks, its place in the pool, its warnings and its readings. Filters and orders
     /// do not need these.
     pub fn with_service(&self, node: &NodeId, state: &Cluster) -> NodeObservation {
         // A refusal that the supers have shared can be out of date, so it applies only until the member answers.
@@ -140,6 +150,7 @@ impl Observations {
             checks: MemberChecks::latest(node, self.checked.as_deref(), state),
             refusal,
             warnings: self.warnings.all_of(state, node),
+            reported: self.readings.as_ref().map(|readings| readings.view(node, state)).unwrap_or_default(),
             ..self.of_node(node, state)
         }
     }

@@ -1,16 +1,19 @@
 //! Rounds as time series for plots: of the network, and of one member.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use api::problem::{Code, Problem};
-use api::view::{Conditions, HistoryLinks, NodeCounts};
+use api::view::{Conditions, HistoryLinks, NodeCounts, ReportedView};
 use axum::extract::State;
 use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, ConditionCounts};
 use kernel::{MemberNumber, NodeId, RoundId, RoundRecord};
+use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
-use rest::paging::{self, HISTORY_PAGE, ListQuery, MAX_PAGE_ITEMS, history_links};
+use rest::list_query;
+use rest::paging::{self, HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
 use serde::{Deserialize, Serialize};
 use store::{Page, Seek, Since, Store, StoreError};
 use supernode::group::Group;
@@ -24,6 +27,8 @@ use crate::response::ReadResponse;
 
 /// Maximum number of rounds in a series. A day has 8,640 rounds of the default length.
 const MAX_SERIES_ROUNDS: u64 = 10_000;
+/// Largest `step` for the rounds of one member.
+const MAX_NODE_STEP: u32 = 1_000_000;
 
 /// Parameters of a series.
 #[derive(Clone, Debug, Deserialize, IntoParams)]
@@ -219,22 +224,45 @@ pub struct NodeRound {
     pub check_outcome: Option<&'static str>,
     /// Duration of that check, µs, also if it failed; null if none was measured.
     pub check_duration_us: Option<u32>,
+    /// What it has reported.
+    #[serde(flatten)]
+    pub reported: ReportedView,
 }
 
-/// Lists a member's presence, points and response times in each round.
+list_query! {
+    /// Parameters of the rounds of one member.
+    pub struct NodeRoundsQuery {
+        ..page,
+        /// Only rounds whose number is a multiple of this one; the default is 1.
+        #[param(minimum = 1, maximum = 1000000)]
+        pub step: Option<u32>,
+    }
+}
+
+impl NodeRoundsQuery {
+    fn step(&self) -> Result<NonZeroU64, Problem> {
+        let step = self.step.unwrap_or(1);
+        let valid = NonZeroU64::new(step.into()).filter(|_| step <= MAX_NODE_STEP);
+        valid.ok_or_else(|| Problem::new(Code::BadQuery, format!("step: {step} is not from 1 to {MAX_NODE_STEP}")))
+    }
+}
+
+/// Lists a member's presence, points, response times and readings in each round.
 ///
 /// Without a position, this is the newest page. A page has at most 100 rounds, also with a higher `limit`.
 #[utoipa::path(get, path = "/v1/nodes/{node}/rounds", tag = "read",
-    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), ListQuery),
+    params(("node" = String, Path, description = "Public key of the node, 64 hex digits"), NodeRoundsQuery),
     responses((status = 200, body = NodeRounds)))]
 pub async fn node_rounds(
     State(app): State<App>,
+    caller: Caller,
     PathParam(node): PathParam<NodeId>,
-    QueryParams(query): QueryParams<ListQuery>,
+    QueryParams(query): QueryParams<NodeRoundsQuery>,
 ) -> Result<ReadResponse<NodeRounds>, Problem> {
     // The cost of each round grows with the number of members, so pages are short.
     let limit = query.limit(HISTORY_PAGE)?.min(HISTORY_PAGE.into());
     let seek = query.seek::<RoundId>()?;
+    let step = query.step()?;
 
     let freshness = app.await_freshness(query.level()).await?;
     let number = app.read(freshness, move |state| {
@@ -243,12 +271,17 @@ pub async fn node_rounds(
     let number = number.await?.body?;
 
     let group = app.part.group.clone();
+    let public_inputs = app.part.public_inputs;
     app.history(
         freshness,
-        move |store| MemberHistory::read(&group, store, number, seek, limit),
-        move |history, state| NodeRounds {
-            rounds: history.rounds,
-            links: history_links(&history.page, seek.as_ref(), history.since, state),
+        move |store| MemberHistory::read(&group, store, number, store.sampled_rounds(seek, limit, step)?),
+        move |MemberHistory { mut rounds, page, since }, state| {
+            if !caller.sees_readings(&node, public_inputs, state) {
+                for round in &mut rounds {
+                    round.reported = ReportedView::default();
+                }
+            }
+            NodeRounds { rounds, links: history_links(&page, seek.as_ref(), since, state) }
         },
     )
     .await
@@ -266,11 +299,8 @@ impl MemberHistory {
         group: &Group,
         store: &Store,
         number: MemberNumber,
-        seek: Option<Seek<RoundId>>,
-        limit: usize,
+        page: Page<RoundRecord, RoundId>,
     ) -> Result<Self, StoreError> {
-        let page = store.rounds(seek, limit)?;
-
         let mut positions = PositionFinder::new(number);
         let mut rounds = Vec::new();
         for head in &page.items {
@@ -300,6 +330,7 @@ fn read_node_round(
         Some(position) => store.measurements(record.index, position)?,
         None => None,
     };
+    let measured = measured.as_ref();
     let check = measured.and_then(|measured| measured.check);
 
     Ok(NodeRound {
@@ -315,5 +346,6 @@ fn read_node_round(
         rtt_us: measured.and_then(|measured| measured.rtt_us),
         check_outcome: check.map(|check| check.verdict.outcome.name()),
         check_duration_us: check.map(|check| check.duration_us).filter(|us| *us > 0),
+        reported: ReportedView::of(measured.and_then(|measured| measured.reported.as_ref())),
     })
 }

@@ -31,6 +31,7 @@ use crate::commands::operator::units::{SettingValue, rounds_for};
   pingward cluster set round.interval_ms 5s --reason \"faster answers\"
   pingward cluster set guardrails.probation_rounds 1h
   pingward cluster set checks.mode enforce
+  pingward cluster set readings.names temp,pm25
   pingward cluster set cluster.admission=invited
   pingward cluster set cluster.accept_versions \">=0.1, <0.3\"")]
 pub struct Set {

@@ -75,8 +75,10 @@ fn settings_text(answer: &SettingsView, defaults: &Settings) -> String {
 
     let mut text = columns.text("no setting matches; the rules for bans and rewards are in `pingward policy list`");
     if answer.settings.len() <= MAX_EXPLAINED {
-        let keys = Settings::KEYS.iter().filter(|key| answer.settings.contains_key(key.name));
-        text.extend(keys.map(|key| sentence(&format!("{}: {}", key.name, key.doc), 2)));
+        let docs = Settings::KEYS.iter().map(|key| (key.name, key.doc));
+        let docs = docs.chain([(Settings::READING_NAMES, Settings::READING_NAMES_DOC)]);
+        let shown = docs.filter(|(key, _)| answer.settings.contains_key(*key));
+        text.extend(shown.map(|(key, doc)| sentence(&format!("{key}: {doc}"), 2)));
     }
 
     if let Some(next) = &answer.next {

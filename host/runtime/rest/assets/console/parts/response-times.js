@@ -65,20 +65,27 @@ function timeTicks(_plot, _axis, min, max) {
 const tickText = (us) => (us < 1e6 ? `${us / 1e3} ms` : `${us / 1e6} s`);
 
 /** Rounds are evenly spaced and end at the right, as in the strip. */
-const KIND = {
+export const EACH_ROUND = {
   label: "Round",
   x: (_, at) => at,
-  describe: (round) => [round.round, time(round.time_ms), markOf(round)?.word].filter(Boolean).join(", "),
   tick: (at, rounds) => (rounds[at] ? clock(rounds[at].time_ms) : ""),
   scale: { time: false, range: ({ data: [xs = []] }) => [Math.min(0, xs.length - MIN_CELLS) - 0.5, xs.length - 0.5] },
   axis: { incrs: WHOLE_STEPS },
+};
+
+/** A line with a gap for each `null`. */
+export const GAPPED_LINE = { fill: undefined, gaps: (_plot, _series, _from, _to, gaps) => gaps, points: { show: false, size: 6, width: 3, filter: lonePoints } };
+
+const KIND = {
+  ...EACH_ROUND,
+  describe: (round) => [round.round, time(round.time_ms), markOf(round)?.word].filter(Boolean).join(", "),
   // On a logarithmic scale, one timeout does not flatten the other rounds, nor a slow check the pings.
   y: {
     format: roundTrip,
     scale: { distr: 3, range: timeRange },
     axis: { size: 60, splits: timeTicks, filter: (_, ticks) => ticks, values: (_, ticks) => ticks.map(tickText) },
   },
-  series: { fill: undefined, gaps: (_plot, _series, _from, _to, gaps) => gaps, points: { show: false, size: 6, width: 3, filter: lonePoints } },
+  series: GAPPED_LINE,
   drawBehind: drawMarks,
 };
 

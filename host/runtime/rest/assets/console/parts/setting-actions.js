@@ -6,7 +6,7 @@ import { capitalize, duration, number, withLocalTimes } from "../lib/format.js";
 import { Notice, withCode } from "./basics.js";
 import { ChangedValues, confirmChanges } from "./changed-values.js";
 
-export const showValue = (value) => (typeof value === "number" ? number(value) : String(value));
+export const showValue = (value) => (typeof value === "number" ? number(value) : String(value) || "none");
 
 function inputFor({ min, max, default: initial, words = [] }, value) {
   if (words.length > 0) {
@@ -14,7 +14,7 @@ function inputFor({ min, max, default: initial, words = [] }, value) {
     return html`<label>New value<select name="text">${words.map(option)}</select></label>`;
   }
   if (typeof value === "string")
-    return html`<label>New value<input name="text" defaultValue=${value} required /></label>`;
+    return html`<label>New value<input name="text" defaultValue=${value} required=${initial !== ""} /></label>`;
   if (typeof value === "boolean") {
     return html`<label>New value<select name="text">${[!value, value].map((is) => html`<option>${String(is)}</option>`)}</select></label>`;
   }

@@ -74,6 +74,9 @@ function Problems({ status }) {
     isUnhealthy &&
       html`<${Notice} tone="bad" title="Your node answers no pings, because its health command does not pass"
       quote=${status.health.why} hint=${"The node answers again as soon as `follower.health_command` succeeds."} />`,
+    ...(status.health?.warnings ?? []).map(
+      (warning) => html`<${Notice} tone="warn" title="Output of your health command does not reach the policies" hint=${warning} />`,
+    ),
     checkNotice(status, "Your service"),
     title &&
       html`<${Notice} tone=${tone} title=${title} quote=${standingReason(status)} hint=${advice + back}>

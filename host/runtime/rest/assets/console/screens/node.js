@@ -20,6 +20,7 @@ import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { LatestRounds, useRounds } from "../parts/node-rounds.js";
 import { StateStat, maintenanceNotice, returnHint, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
+import { Readings } from "../parts/readings.js";
 import { ResponseTimes } from "../parts/response-times.js";
 import { Table } from "../parts/table.js";
 
@@ -119,6 +120,7 @@ function Member({ node, round, status }) {
       ${(hasPoints || (now?.pays && hasAccount(node))) && html`<${Pay} node=${node} />`}
     </div>
     <${NodeDays} days=${days} />
+    <${Readings} node=${node} rounds=${rounds.data} />
     <${ResponseTimes} rounds=${rounds.data} />
     <${LatestOutages} outages=${freshOutages} evidence=${({ round }, text) => explainButton(round, text)}
       all=${html`<a href="#/outages?node=${node.node}">All outages</a>`} />

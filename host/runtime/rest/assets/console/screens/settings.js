@@ -10,6 +10,11 @@ import { stage } from "../parts/policy-actions.js";
 import { changeSetting, showValue } from "../parts/setting-actions.js";
 
 const VERSIONS = { name: "cluster.accept_versions", meaning: "protocol versions with which nodes may join" };
+const READINGS = {
+  name: "readings.names",
+  meaning: "names of the readings that supers keep from pongs, with commas between them; at most 8",
+  default: "",
+};
 
 const inWords = (value, readable) =>
   html`<strong>${showValue(value)}</strong> ${readable && html`<span class="muted">(${readable})</span>`}`;
@@ -52,7 +57,7 @@ export default function Settings({ query: { q = "" } }) {
   const keys = useResource("v1/settings/keys", { gapMs: Infinity });
   const values = useResource("v1/settings");
   const isFound = ({ name, meaning }) => `${name} ${meaning}`.toLowerCase().includes(q.trim().toLowerCase());
-  const found = [...(keys.data?.settings ?? []), VERSIONS].filter(isFound);
+  const found = [...(keys.data?.settings ?? []), READINGS, VERSIONS].filter(isFound);
   const slots = useResource("v1/policies").data?.slots;
   const hasCheck = !slots || Boolean(slots.check?.active ?? slots.check?.scheduled?.policy);
   const policyCards = Object.entries((q.trim() && slots) || {}).flatMap(([slot, { active }]) => {
