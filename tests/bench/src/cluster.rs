@@ -4,6 +4,7 @@ use anyhow::{Result, anyhow};
 use kernel::base::random::Random;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::{LimitSettings, Slot};
+use kernel::readings::{ReadingColumns, ReadingNames};
 use kernel::round::{
     GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,
 };
@@ -187,6 +188,7 @@ impl SimulatedObserver {
         let (meta, members) = (&state.meta, state.queue.len());
         let open = OpenRound { round: meta.settled.next(), term: meta.term, base: meta.settled };
         let mut partial = testing::partial_report(&meta.cluster, open, Seat(0), members);
+        partial.readings = ReadingColumns::missing(state.reading_names(), members);
         let mut presence = Vec::with_capacity(members);
         for (at, rtt) in partial.rtt.iter_mut().enumerate() {
             partial.pinged.set(at);
@@ -200,16 +202,35 @@ impl SimulatedObserver {
             }
             presence.push(if is_up { Presence::Up } else { Presence::Down });
         }
+        for at in (0..members).filter(|at| partial.answered.get(*at)) {
+            measure_readings(&mut partial.readings, at, &mut self.random);
+        }
         let mut seen = presence.iter().copied();
         let report = Report {
             facts: presence.iter().map(|seen| if *seen == Presence::Up { 0 } else { fact::ABSENT }).collect(),
             seats: vec![SeatReport::flawless(partial.rtt.clone())],
+            readings: partial.readings.clone(),
             guard_result: GuardResult { partials: 1, trusted_up: u32::try_from(members)?, ..GuardResult::default() },
             ..testing::report(state, |_| seen.next().unwrap_or_default())
         };
         let payload = minicbor::to_vec(&partial)?;
         let signed = SignedPartialReport { signer: self.signer, payload, signature: Signature([0; 64]) };
         Ok((report, vec![signed]))
+    }
+}
+
+/// The value of `readings.names` with this number of names.
+pub(crate) fn reading_names(count: u8) -> Result<ReadingNames> {
+    Ok(ReadingNames::new((0..count).map(|number| format!("sensor{number}")))?)
+}
+
+/// Fills in the readings of one pong. They have two decimals, and differ by up to 60 between members, and by up to 0.2
+/// between the pongs of one member.
+pub(crate) fn measure_readings(readings: &mut ReadingColumns, at: usize, random: &mut Random) {
+    let mut of_member = Random::new(at as u64);
+    for value in readings.0.iter_mut().filter_map(|column| column.values.get_mut(at)) {
+        let hundredths = (of_member.below(6_000) + random.below(21)).cast_signed() - 2_000;
+        *value = hundredths * 10_000;
     }
 }
 

@@ -18,7 +18,7 @@ use test_cluster::kit::try_until;
 
 use self::records::{BODY_BYTES, RecordSource};
 use crate::cluster::DefaultPolicies;
-use crate::figures::print_minimum;
+use crate::figures::{print_minimum, print_target};
 use crate::followers::{ATTACH_TIMEOUT, FollowerProcess, wait_for_first_turns};
 use crate::process::{AS_NODE, SuperProcess};
 
@@ -45,6 +45,8 @@ const DAY_MS: u64 = 86_400_000;
 /// A month, and the time to audit its payout. The default limit must hold that for up to [`TARGET_MEMBERS`].
 const TARGET_DAYS: f64 = 45.0;
 const TARGET_MEMBERS: u32 = 200;
+/// Most bytes that one reading may add for each member and round.
+const READING_BYTES: f64 = 4.0;
 const GIB: f64 = (1_u64 << 30) as f64;
 const NEWEST: i64 = FeatureLevel::NEWEST.0 as i64;
 
@@ -64,6 +66,9 @@ pub(crate) struct Options {
     /// Simulated members send 0 with their pongs instead of their uptime, as with a health command.
     #[arg(long)]
     constant_data: bool,
+    /// Also simulate members that send this number of changing readings, and compare them with members that send only 0.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=8))]
+    readings: u8,
     /// Age of the cluster for the size of keyframes, in days. They have each member's uptime of a month.
     #[arg(long, default_value_t = 31)]
     days: u64,
@@ -110,7 +115,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
     let mut met = true;
     for &members in &options.members {
-        let daily_limit = simulate(options, &policies, members, ageing)?;
+        let data = if options.constant_data { PongData::Zero } else { PongData::Uptime };
+        let (daily_limit, _) = simulate(options, &policies, members, data, ageing)?;
         let days = config::DEFAULT_HISTORY_BYTES as f64 / daily_limit;
         println!(
             "  with {members} nodes, the default history holds {days:.1} days; {TARGET_DAYS} days need {:.2} GiB",
@@ -118,6 +124,9 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         );
         if members <= TARGET_MEMBERS {
             met &= print_minimum(&format!("default history against {TARGET_DAYS} days"), days / TARGET_DAYS, 1.0);
+        }
+        if options.readings > 0 {
+            met &= compare_readings(options, &policies, members, ageing)?;
         }
     }
 
@@ -127,6 +136,17 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         print_shares(&format!("{} real followers", options.followers), &real(options, dir.path())?);
     }
     Ok(met)
+}
+
+/// Prints what readings add to history, and returns whether that meets the target.
+fn compare_readings(options: &Options, policies: &DefaultPolicies, members: u32, ageing: f64) -> Result<bool> {
+    let (_, without) = simulate(options, policies, members, PongData::Zero, ageing)?;
+    let (daily_limit, with) = simulate(options, policies, members, PongData::Readings(options.readings), ageing)?;
+
+    let days = config::DEFAULT_HISTORY_BYTES as f64 / daily_limit;
+    println!("  with {members} nodes and {} readings, the default history holds {days:.1} days", options.readings);
+    let target = READING_BYTES * f64::from(options.readings);
+    Ok(print_target("readings, per member and round", (with - without) / f64::from(members), target, "B"))
 }
 
 fn shares(before: &Tables, after: &Tables, member_rounds: u64) -> Shares {
@@ -163,10 +183,15 @@ fn keyframe_growth(options: &Options, policies: &DefaultPolicies) -> Result<f64>
     Ok((keyframe_after(options.days * day_rounds)? - young) / f64::from(AGEING_MEMBERS))
 }
 
-/// Prints the shares, and returns the part of `history.max_bytes` that one day needs. `ageing` is the result of
-/// [`keyframe_growth`].
-fn simulate(options: &Options, policies: &DefaultPolicies, members: u32, ageing: f64) -> Result<f64> {
-    let data = if options.constant_data { PongData::Zero } else { PongData::Uptime };
+/// Prints the shares, and returns the part of `history.max_bytes` that one day needs, and the bytes of a round. `ageing`
+/// is the result of [`keyframe_growth`].
+fn simulate(
+    options: &Options,
+    policies: &DefaultPolicies,
+    members: u32,
+    data: PongData,
+    ageing: f64,
+) -> Result<(f64, f64)> {
     let store = Store::open(&Disk::memory(), u64::MAX)?;
     let mut network = Network::new(store, members, policies, FeatureLevel(options.level), data, options.interval_ms)?;
     let mut source = RecordSource::install(&mut network.cluster)?;
@@ -205,7 +230,7 @@ fn simulate(options: &Options, policies: &DefaultPolicies, members: u32, ageing:
     let keyframe_bytes = (end_bytes - usage.bytes) as f64 + ageing * f64::from(members);
     let round_bytes = (usage.bytes - start_bytes) as f64 / rounds as f64 + keyframe_bytes / KEYFRAME_ROUNDS as f64;
     println!("  a round counts {round_bytes:.0} bytes, without moves and bans");
-    Ok(round_bytes * DAY_MS as f64 / options.interval_ms as f64 * 100.0 / usage.share_percent as f64)
+    Ok((round_bytes * DAY_MS as f64 / options.interval_ms as f64 * 100.0 / usage.share_percent as f64, round_bytes))
 }
 
 /// Stores a keyframe. Returns the tables, and the bytes that count towards the limit of rounds.

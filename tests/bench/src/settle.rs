@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::Command;
 use kernel::policies::calls::DecisionInputs;
+use kernel::{Command, Settings};
 use policy::Admitted;
 use store::{Disk, Store};
 
-use crate::cluster::{BenchCluster, DefaultPolicies};
+use crate::cluster::{BenchCluster, DefaultPolicies, reading_names};
 use crate::compared::ComparedPolicy;
 use crate::figures::{Samples, print_head, print_target};
 
@@ -44,6 +44,9 @@ pub(crate) struct Options {
     /// Limit of the history in bytes. With a small one, every commit deletes an old round.
     #[arg(long, default_value_t = 1 << 30)]
     history_max_bytes: u64,
+    /// Also measure a cluster whose members send this number of changing readings, and compare the two.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..=8))]
+    readings: u8,
 }
 
 /// Durations of each step in all rounds.
@@ -96,8 +99,38 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
         "some members left the queue, so the figures are invalid"
     );
     ensure!(times.differences == 0, "{} results differ from those of the native builds", times.differences);
-    let is_met = print(options, &times, &path, history)?;
+    let mut is_met = print(options, &times, &path, history)?;
+    if options.readings > 0 {
+        is_met &= compare_readings(options, &policies, dir.path(), &mut raw_file, &times)?;
+    }
     Ok(columns::compare(&mut cluster, &policies, options.rounds)? && is_met)
+}
+
+/// Repeats the rounds in a cluster with readings. Returns whether they are fast enough, compared with those `without`.
+fn compare_readings(
+    options: &Options,
+    policies: &DefaultPolicies,
+    dir: &Path,
+    raw_file: &mut File,
+    without: &Times,
+) -> Result<bool> {
+    let store = Store::open(&Disk::file(dir.join("readings.redb")), options.history_max_bytes)?;
+    let settings = Settings { reading_names: reading_names(options.readings)?, ..Settings::default() };
+    let mut cluster = BenchCluster::with_settings(store, options.members, &policies.initial_policies(), settings)?;
+
+    for _ in 0..=WARM_UP {
+        round(&mut cluster, &policies.reward, &policies.ban, raw_file, &mut Times::default())?;
+    }
+    let mut with = Times::default();
+    for _ in 0..options.rounds {
+        round(&mut cluster, &policies.reward, &policies.ban, raw_file, &mut with)?;
+    }
+
+    print_head(&format!("settling a round with {} readings", options.readings));
+    with.settle.print("apply and commit");
+    let [with_ms, without_ms] =
+        [&with, without].map(|times| times.gather.ms(50) + times.decide.ms(50) + times.settle.ms(50));
+    Ok(print_target("deciding and settling, against no readings", with_ms / without_ms, 1.5, "x"))
 }
 
 /// Settles rounds, and stores them only as often as a super does. Returns the bytes written per round.

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use anyhow::Result;
 use kernel::base::random::Random;
 use kernel::policies::calls::DecisionInputs;
+use kernel::readings::ReadingColumns;
 use kernel::round::{Indexed, OpenRound, PartialReport, merge, rtt_code};
 use kernel::{Command, FeatureLevel, NodeId, RoundId, Seat, Settings, Super, testing};
 use net::keys::NodeKey;
 use store::Store;
 
-use crate::cluster::{BenchCluster, DefaultPolicies, founder, join};
+use crate::cluster::{BenchCluster, DefaultPolicies, founder, join, measure_readings, reading_names};
 
 /// In each round, one in this many members is absent.
 const ABSENCE_RARITY: u64 = 50;
@@ -26,6 +27,8 @@ const UPTIME_SECONDS: u64 = 30 * 86_400;
 pub(crate) enum PongData {
     Uptime,
     Zero,
+    /// 0, and this number of readings.
+    Readings(u8),
 }
 
 struct Member {
@@ -56,7 +59,8 @@ impl Network {
         data: PongData,
         interval_ms: u64,
     ) -> Result<Self> {
-        let settings = Settings { interval_ms, ..Settings::default() };
+        let reading_names = reading_names(if let PongData::Readings(count) = data { count } else { 0 })?;
+        let settings = Settings { interval_ms, reading_names, ..Settings::default() };
         let mut cluster = BenchCluster::at_level(store, members, &policies.initial_policies(), settings, level)?;
         let (supers, now_ms) =
             ([founder(), NodeKey::from_seed(&[8; 32]), NodeKey::from_seed(&[9; 32])], cluster.now_ms);
@@ -101,6 +105,7 @@ impl Network {
             rtt: Vec::with_capacity(queue.len()),
             secret: [(); 16].map(|()| random.next_u64() as u8),
             spread_ms: 4_000,
+            readings: ReadingColumns::missing(state.reading_names(), queue.len()),
             holdings_digest: state.meta.holdings_digest,
             ..testing::partial_report(&state.meta.cluster, open, seat, queue.len())
         };
@@ -121,6 +126,7 @@ impl Network {
                 };
                 partial.pinged.set(at);
                 partial.answered.set(at);
+                measure_readings(&mut partial.readings, at, random);
                 partial.rtt.push(rtt_code((us + jitter_us(random, us)) as u32));
                 let uptime =
                     (self.cluster.now_ms + random.below(state.meta.settings.interval_ms) - member.started_ms) / 1_000;
