@@ -102,6 +102,9 @@ def test_follower(address: str) -> None:
         read_until(output, r": ([5-9]\d|\d{3,}) points")
         node = ask_super("nodes", "python")
         assert node["earned"] >= 50, node
+        pingward("cluster", "set", "readings.names", "load", "--config", CONFIG)
+        while "load" not in ask_super("nodes", "python")["readings"]:
+            read_until(output, "points")
         metrics = urlopen(f"{status['public_url']}/metrics").read().decode()
         assert '"kept"}' in metrics, "the metric of pongs has other labels"
         assert not re.search(r'"(out_of_turn|malformed)"} [1-9]', metrics), "the follower sent out of turn"
