@@ -71,6 +71,8 @@ typedef struct {
 #define PW_SAME_LABEL(key) pw_text("label.%s", key)
 // The label as a whole number; PW_NO_NUMBER if it is missing or unreadable.
 #define PW_NUMBER(key) pw_text("number.%s", key)
+// A reading that followers report, in millionths; PW_NO_NUMBER if it is missing or beyond 9,000,000,000 either way.
+#define PW_READING(name) pw_text("reading.%s", name)
 #define PW_NO_NUMBER INT64_MIN
 
 // The current round.

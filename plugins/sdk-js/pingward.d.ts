@@ -45,6 +45,8 @@ export const Extra: Readonly<{
   sameLabel(key: string): string;
   /** The label as a whole number, which is exact up to 2^53; `NO_NUMBER` if it is missing or unreadable. */
   number(key: string): string;
+  /** A reading that followers report, in millionths; `NO_NUMBER` if it is missing or beyond ±9,000,000,000. */
+  reading(name: string): string;
   NO_NUMBER: number;
 }>;
 export const Transport: Readonly<{ HTTP: 0; HTTPS: 1; TCP: 2; TLS: 3; UDP: 4 }>;

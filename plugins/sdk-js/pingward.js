@@ -75,6 +75,7 @@ export const Extra = Object.freeze({
   hasLabel: (key, values) => `label.${key}=${values}`,
   sameLabel: (key) => `label.${key}`,
   number: (key) => `number.${key}`,
+  reading: (name) => `reading.${name}`,
   NO_NUMBER: -(2 ** 63),
 });
 

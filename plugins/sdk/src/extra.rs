@@ -1,4 +1,4 @@
-//! Extra columns about the members: their labels, owners, time away and response times.
+//! Extra columns about the members: their labels, readings, owners, time away and response times.
 //!
 //! Request a column with [`About::extra`](crate::About::extra), and read it with [`Members::column`]:
 //!
@@ -72,7 +72,7 @@ impl<'a> Members<'a> {
     }
 }
 
-/// What the column [`number`] has if the label is missing, or is no whole number.
+/// What the columns [`number`] and [`reading`] have for a member without a valid number.
 pub const NO_NUMBER: i64 = i64::MIN;
 
 /// The column with a label as a whole number, such as bytes served or a stake. Read it with [`Values::number`].
@@ -83,7 +83,7 @@ pub fn number(key: &str) -> String {
 }
 
 impl Values<'_> {
-    /// A member's value in a column [`number`]; `None` if its label is missing, or is no whole number.
+    /// A member's value in a column [`number`] or [`reading`]; `None` if it has no valid number.
     #[must_use]
     #[inline]
     pub fn number(&self, row: &Row) -> Option<i64> {
@@ -96,3 +96,11 @@ impl Values<'_> {
 pub const LAST_BAN_MS: &str = "member.last-ban-ms";
 /// When the member returned from that ban, in ms since 1970; 0 = none.
 pub const LAST_BAN_END_MS: &str = "member.last-ban-end-ms";
+
+/// The column with a reading that followers report, in millionths: 21.4 is 21,400,000. Read it with [`Values::number`],
+/// which gives `None` if the reading is missing or beyond ±9,000,000,000. A member can report any number.
+#[must_use]
+#[inline]
+pub fn reading(name: &str) -> String {
+    format!("reading.{name}")
+}
