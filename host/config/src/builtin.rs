@@ -56,9 +56,10 @@ macro_rules! builtin {
 }
 
 /// All builtin policies, in the order of slots. As a static, it is linked once, and only into programs that use it.
-pub static ALL: [Builtin; 24] = [
+pub static ALL: [Builtin; 25] = [
     REWARD,
     builtin!(Reward, "reward-table"),
+    builtin!(Reward, "reward-readings"),
     builtin!(Reward, "tor-flags"),
     builtin!(Reward, "solana-tvc"),
     builtin!(Reward, "ripe-atlas"),

@@ -56,7 +56,7 @@ const fn misses(key: &'static str, default: &'static str, meaning: &'static str)
     KeyDocs { key, default, default_max_ms: None, example: "null", unit: Some(Unit::Rounds), meaning }
 }
 
-static STANDARD: [Docs; 9] = [
+static STANDARD: [Docs; 10] = [
     Docs {
         name: "reward-flat",
         summary: "Pays the same points to every node that is up and not suspended.",
@@ -164,6 +164,20 @@ static STANDARD: [Docs; 9] = [
             ),
             key("record_fee", "0", "points that an author pays for each record, 0 to 1000"),
             key("record_fee_kib", "0", "further points for each started KiB of a record's body, 0 to 1000"),
+        ],
+    },
+    Docs {
+        name: "reward-readings",
+        summary: "Pays nodes whose readings are within bounds, close to those of their neighbours, and not stuck.",
+        keys: &[
+            key(
+                "readings",
+                r#"{"temp":{"max":"80","max_deviation":"5","min":"-40"}}"#,
+                "table of 1 to 8 readings that a node must report. Each can have `min`, `max` and `max_deviation` \
+                 from the neighbours' median (numbers in quotes), and `stuck_after` (such as 4h)",
+            ),
+            key("label", r#""cell""#, "the label that neighbours have in common; a median needs five of them"),
+            key("points", "10", "points for each round in which all readings of a node pass"),
         ],
     },
     Docs {

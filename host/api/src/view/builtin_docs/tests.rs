@@ -42,6 +42,7 @@ fn every_builtin_has_the_documented_keys_and_defaults() {
         check::<check_tcp::Tcp>("check-tcp"),
         check::<check_ntp::Ntp>("check-ntp"),
         check::<reward_table::Table>("reward-table"),
+        check::<reward_readings::Readings>("reward-readings"),
         check::<tor_flags::Flags>("tor-flags"),
         check::<solana_tvc::TimelyCredits>("solana-tvc"),
         check::<ripe_atlas::Credits>("ripe-atlas"),

@@ -36,6 +36,7 @@ const BUILTINS = {
   reward: {
     "reward-flat": "the same points for every node",
     "reward-table": "rules by class, latency or age",
+    "reward-readings": "points for plausible readings",
     "tor-flags": "more for stable nodes",
     "solana-tvc": "more for faster answers",
     "ripe-atlas": "points by connected time",
