@@ -22,12 +22,13 @@ mod file;
 mod invalid;
 mod records;
 mod replies;
+mod reported;
 mod rounds;
 mod simulated_cluster;
 mod write;
 
 pub use file::unhex;
-use file::{CaseKeys, Expect, RecordRow, Row, Source};
+use file::{CaseKeys, Expect, RecordRow, RoundEntry, Row, Source};
 use invalid::InvalidValue;
 use replies::ReplyRow;
 use rounds::parse_round;
@@ -181,7 +182,7 @@ impl Case {
     }
 
     fn member_count(&self) -> usize {
-        let letters = |round: &Spanned<String>| parse_round(round.get_ref()).1.chars().count();
+        let letters = |round: &Spanned<RoundEntry>| parse_round(&round.get_ref().presence).1.chars().count();
         if self.has_replies() {
             self.replies().len()
         } else if self.is_batch() {

@@ -8,12 +8,14 @@ use kernel::policies::interface::{
     Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
 };
 use kernel::policies::memory::schema::MemorySchema;
+use kernel::readings::MISSING;
 use kernel::round::fact;
 use kernel::{Digest, FeatureLevel, Settings, Standing};
 use policy::samples::NOW_MS;
 
 use super::file::{self, Expect, RoundKeys, Row, RowPresence, TariffKeys, Wide, unhex};
 use super::invalid::InvalidValue;
+use super::reported::check_requested;
 use super::{Case, CaseError, CaseResult, INTERVAL_MS, MAX_CALL_MEMBERS, messages, row_label};
 use crate::minimize::FailedCall;
 
@@ -124,7 +126,10 @@ impl Case {
     fn extra(&self, description: &Description) -> Result<Vec<Column>, CaseError> {
         let known: Vec<&str> = description.extra.iter().map(String::as_str).collect();
         for spanned in self.rows() {
-            check_extra(spanned.get_ref(), &known).map_err(|message| self.error_at(spanned.span().start, message))?;
+            let row = spanned.get_ref();
+            check_extra(row, &known)
+                .and_then(|()| check_requested(&row.readings, description))
+                .map_err(|message| self.error_at(spanned.span().start, message))?;
         }
 
         let rows: Vec<&Row> = self.rows().iter().map(|row| row.get_ref()).collect();
@@ -432,7 +437,9 @@ fn implied_column(name: &str, rows: &[&Row]) -> Vec<i64> {
             let mut owners = Groups::default();
             rows.iter().map(|row| if row.owner.is_empty() { 0 } else { owners.number_of(&row.owner) }).collect()
         }
-        Some(Extra::Reading(_)) => vec![kernel::readings::MISSING; rows.len()],
+        Some(Extra::Reading(name)) => {
+            rows.iter().map(|row| row.readings.get(&name).map_or(MISSING, |reading| reading.0)).collect()
+        }
         Some(Extra::AwayMs) => rows.iter().map(|row| row.away_ms).collect(),
         Some(Extra::Label(column)) => {
             let labels: Vec<_> = rows.iter().map(|row| row.labels.0.get(&column.key)).collect();

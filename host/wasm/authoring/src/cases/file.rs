@@ -8,14 +8,17 @@ use std::sync::Arc;
 use kernel::base::text::lookalike_in_line;
 use kernel::members::labels::{LabelError, Labels};
 use kernel::nearest;
-use serde::de::value::{I64Deserializer, SeqAccessDeserializer, U64Deserializer};
-use serde::de::{Deserializer, IntoDeserializer, SeqAccess, Visitor};
+use serde::de::value::{
+    F64Deserializer, I64Deserializer, MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer, U64Deserializer,
+};
+use serde::de::{Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use toml::Spanned;
 
 use super::CaseError;
 use super::invalid::InvalidValue;
 use super::replies::{ReplyRow, RequestKeys};
+use super::reported::{NewValues, Reading};
 
 /// A file of cases.
 #[derive(Clone, Debug, Deserialize)]
@@ -39,11 +42,8 @@ pub(super) struct CaseKeys {
     pub(super) settings: toml::Table,
     /// Length of a round, ms. Only with `rounds`.
     pub(super) interval_ms: Option<u64>,
-    /// A letter for each member in each round: `+` answered, `-` did not answer, `?` unknown because no super had a
-    /// fair chance to see the member, `m` did not answer during declared maintenance, `f` answered but failed its check.
-    /// A round that starts with `!` is suspect. `"+- x 5"` means five such rounds.
     #[serde(default)]
-    pub(super) rounds: Vec<Spanned<String>>,
+    pub(super) rounds: Vec<Spanned<RoundEntry>>,
     /// State before the first round: one value for all members, or one for each. Only with `rounds`.
     #[serde(default)]
     pub(super) start: Start,
@@ -71,12 +71,60 @@ pub(super) struct Start {
     pub(super) earned: Option<PerMember<u32>>,
     pub(super) class: Option<PerMember<u32>>,
     pub(super) rtt_us: Option<PerMember<u32>>,
-    pub(super) data: Option<PerMember<u32>>,
+    pub(super) data: Option<PerMember<Wide>>,
+    #[serde(default)]
+    pub(super) readings: BTreeMap<String, PerMember<Reading>>,
     /// The value of each check's verdict.
     pub(super) check_value: Option<PerMember<i64>>,
     pub(super) labels: Option<Vec<RowLabels>>,
     /// The name of each member's owner; empty = none.
     pub(super) owner: Option<Vec<String>>,
+}
+
+impl Start {
+    pub(super) const fn new_values(&self) -> NewValues<'_> {
+        NewValues { data: self.data.as_ref(), readings: &self.readings }
+    }
+}
+
+/// An entry of `rounds`: a table, or only the text of `presence`.
+#[derive(Clone, Debug, Default, Deserialize)]
+// With `remote`, the derived code becomes an inherent function, which the implementation below calls for tables.
+#[serde(remote = "Self", deny_unknown_fields)]
+pub(super) struct RoundEntry {
+    /// A letter for each member in each round: `+` answered, `-` did not answer, `?` unknown because no super had a
+    /// fair chance to see the member, `m` did not answer during declared maintenance, `f` answered but failed its check.
+    /// A round that starts with `!` is suspect. `"+- x 5"` means five such rounds.
+    pub(super) presence: String,
+    data: Option<PerMember<Wide>>,
+    #[serde(default)]
+    readings: BTreeMap<String, PerMember<Reading>>,
+}
+
+impl RoundEntry {
+    pub(super) const fn new_values(&self) -> NewValues<'_> {
+        NewValues { data: self.data.as_ref(), readings: &self.readings }
+    }
+}
+
+impl<'de> Deserialize<'de> for RoundEntry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Either;
+        impl<'de> Visitor<'de> for Either {
+            type Value = RoundEntry;
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a text such as \"+-\", or a table with `presence`, `readings` and `data`")
+            }
+            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<RoundEntry, E> {
+                Ok(RoundEntry { presence: text.into(), ..RoundEntry::default() })
+            }
+            fn visit_map<A: MapAccess<'de>>(self, table: A) -> Result<RoundEntry, A::Error> {
+                RoundEntry::deserialize(MapAccessDeserializer::new(table))
+            }
+        }
+
+        deserializer.deserialize_any(Either)
+    }
 }
 
 /// The labels of one member.
@@ -123,6 +171,7 @@ pub(super) struct Row {
     pub(super) strikes: u16,
     pub(super) earned: u64,
     pub(super) data: Wide,
+    pub(super) readings: BTreeMap<String, Reading>,
     pub(super) class: u32,
     pub(super) group: u32,
     /// Names of flags.
@@ -269,7 +318,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for PerMember<T> {
         impl<'de, T: Deserialize<'de>> Visitor<'de> for Either<T> {
             type Value = PerMember<T>;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a whole number for all members, or a list with one for each")
+                f.write_str("a number for all members, or a list with one for each")
             }
             fn visit_i64<E: serde::de::Error>(self, value: i64) -> Result<PerMember<T>, E> {
                 let value: I64Deserializer<E> = value.into_deserializer();
@@ -278,6 +327,16 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for PerMember<T> {
             fn visit_u64<E: serde::de::Error>(self, value: u64) -> Result<PerMember<T>, E> {
                 let value: U64Deserializer<E> = value.into_deserializer();
                 T::deserialize(value).map(PerMember::All)
+            }
+            fn visit_f64<E: serde::de::Error>(self, value: f64) -> Result<PerMember<T>, E> {
+                let value: F64Deserializer<E> = value.into_deserializer();
+                T::deserialize(value).map(PerMember::All)
+            }
+            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<PerMember<T>, E> {
+                let value = T::deserialize(StrDeserializer::<serde::de::value::Error>::new(text));
+                value
+                    .map(PerMember::All)
+                    .map_err(|error| E::custom(format!("{error}, or a list with one for each member")))
             }
             fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<PerMember<T>, A::Error> {
                 Vec::deserialize(SeqAccessDeserializer::new(list)).map(PerMember::Each)

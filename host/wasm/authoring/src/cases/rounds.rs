@@ -2,11 +2,14 @@
 
 use kernel::checks::CheckMode;
 use kernel::members::owner::key::OwnerKey;
-use kernel::policies::interface::Slot;
+use kernel::policies::interface::{Description, Slot};
+use kernel::readings::{ReadingNames, Reported};
 use kernel::{Digest, NodeId, Points, Settings, State};
 use policy::Admitted;
+use toml::Spanned;
 
 use super::file::PerMember;
+use super::reported::check_requested;
 use super::simulated_cluster::{RejectedCommand, SimulatedCluster, node};
 use super::{Case, CaseError, CaseResult, MAX_MEMBERS};
 
@@ -33,7 +36,7 @@ impl Case {
         }
 
         for spanned in &keys.rounds {
-            let round = spanned.get_ref();
+            let round = &spanned.get_ref().presence;
             let at = spanned.span().start;
             let (_, presence, times) = parse_round(round);
             if presence.chars().count() != members {
@@ -46,6 +49,11 @@ impl Case {
             if times.is_none_or(|times| times == 0) {
                 let message =
                     format!("round \"{round}\": write the number of repetitions after ` x `, such as \"+- x 5\"");
+                return Err(self.error_at(at, message));
+            }
+            if !spanned.get_ref().new_values().has_length(members) {
+                let message =
+                    format!("round \"{round}\": a list must have one value for each of the {members} members");
                 return Err(self.error_at(at, message));
             }
         }
@@ -61,7 +69,7 @@ impl Case {
             PerMember::has_length(start.earned.as_ref(), members),
             PerMember::has_length(start.class.as_ref(), members),
             PerMember::has_length(start.rtt_us.as_ref(), members),
-            PerMember::has_length(start.data.as_ref(), members),
+            start.new_values().has_length(members),
             PerMember::has_length(start.check_value.as_ref(), members),
             start.labels.as_ref().is_none_or(|all| all.len() == members),
             start.owner.as_ref().is_none_or(|all| all.len() == members),
@@ -70,7 +78,7 @@ impl Case {
             return Err(self.error(format!("`start`: a list must have one value for each of the {members} members")));
         }
 
-        let has_checks = start.check_value.is_some() || self.sequence().any(|(_, letters)| letters.contains('f'));
+        let has_checks = start.check_value.is_some() || self.sequence().any(|letters| letters.contains('f'));
         if has_checks && self.cluster_settings()?.check_mode() == CheckMode::Off {
             return Err(self.error(
                 "`f` and `start.check_value` need checks: add `settings = { \"checks.mode\" = \"enforce\" }`, or \"observe\"",
@@ -85,12 +93,21 @@ impl Case {
         Ok(())
     }
 
-    /// All rounds in order, with repetitions: whether the round is suspect, and its letters.
-    fn sequence(&self) -> impl Iterator<Item = (bool, &str)> {
+    /// The letters of all rounds in order, with repetitions.
+    fn sequence(&self) -> impl Iterator<Item = &str> {
         self.keys.rounds.iter().flat_map(|round| {
-            let (suspect, presence, times) = parse_round(round.get_ref());
-            std::iter::repeat_n((suspect, presence), times.unwrap_or_default())
+            let (_, presence, times) = parse_round(&round.get_ref().presence);
+            std::iter::repeat_n(presence, times.unwrap_or_default())
         })
+    }
+
+    fn check_readings(&self, description: &Description) -> Result<(), CaseError> {
+        check_requested(&self.keys.start.readings, description).map_err(|message| self.error(message))?;
+        for entry in &self.keys.rounds {
+            check_requested(entry.get_ref().new_values().readings, description)
+                .map_err(|message| self.error_at(entry.span().start, message))?;
+        }
+        Ok(())
     }
 
     pub(super) fn run_rounds(
@@ -98,9 +115,15 @@ impl Case {
         slot: Slot,
         component: &[u8],
         config: &str,
-        settings: Settings,
+        mut settings: Settings,
         admitted: &Admitted,
     ) -> Result<CaseResult, CaseError> {
+        self.check_readings(&admitted.description)?;
+        if !self.keys.settings.contains_key(Settings::READING_NAMES) {
+            settings.reading_names = ReadingNames::new(admitted.description.readings())
+                .map_err(|error| self.error(format!("no cluster can keep all readings of this policy: {error}")))?;
+        }
+
         let members = self.member_count();
         let mut cluster = SimulatedCluster::new();
         let rejected = |rejected: RejectedCommand| self.error(rejected.to_string());
@@ -118,8 +141,14 @@ impl Case {
         self.set_start(&mut cluster.state);
 
         let before: Vec<Points> = (0..members).map(|at| cluster.earned(at)).collect();
-        for (suspect, presence) in self.sequence() {
-            cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(rejected)?;
+        cluster.reported = vec![Reported::default(); members];
+        start.new_values().apply(&mut cluster.reported);
+        for entry in self.keys.rounds.iter().map(Spanned::get_ref) {
+            entry.new_values().apply(&mut cluster.reported);
+            let (suspect, presence, times) = parse_round(&entry.presence);
+            for _ in 0..times.unwrap_or_default() {
+                cluster.round(suspect, presence, start, &admitted.policy, slot).map_err(rejected)?;
+            }
         }
 
         Ok(CaseResult {

@@ -9,6 +9,7 @@ use kernel::members::QueueState;
 use kernel::members::owner::maintenance::Window;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::{Fault, Policy, Slot};
+use kernel::readings::{ReadingColumns, Reported};
 use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
 use kernel::{
     AuthMethod, Chunk, ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
@@ -41,6 +42,8 @@ pub(super) struct RejectedCommand(Rejection);
 pub(super) struct SimulatedCluster {
     pub(super) state: State,
     now_ms: u64,
+    /// What each member reports when it answers, in the order of the letters.
+    pub(super) reported: Vec<Reported>,
     /// The last log lines of the policy.
     pub(super) log: Vec<String>,
     /// Number of lines that came before `log`.
@@ -57,6 +60,7 @@ impl SimulatedCluster {
         Self {
             state: State::default(),
             now_ms: NOW_MS,
+            reported: Vec::new(),
             log: Vec::new(),
             omitted_log_lines: 0,
             faults: Vec::new(),
@@ -248,6 +252,15 @@ impl SimulatedCluster {
             if has_answered(*letter) { rtt_code(value_at(start.rtt_us.as_ref(), *at)) } else { 0 }
         };
 
+        let mut data = vec![0; members];
+        let mut readings = ReadingColumns::missing(self.state.reading_names(), members);
+        for (position, ((at, letter), data)) in letters.iter().zip(&mut data).enumerate() {
+            if let Some(reported) = self.reported.get(*at).filter(|_| has_answered(*letter)) {
+                *data = reported.data;
+                readings.set_member(position, &reported.readings);
+            }
+        }
+
         Report {
             round: self.state.meta.settled.next(),
             term: self.state.meta.term,
@@ -270,13 +283,10 @@ impl SimulatedCluster {
                 .collect(),
             pinged: letters.iter().map(|(_, letter)| u8::from(!matches!(letter, '?' | 'o'))).collect(),
             answered: letters.iter().map(|(_, letter)| u8::from(has_answered(*letter))).collect(),
-            data: letters
-                .iter()
-                .map(|(at, letter)| if has_answered(*letter) { value_at(start.data.as_ref(), *at).into() } else { 0 })
-                .collect(),
+            data,
             addresses: Vec::new(),
             excuses: None,
-            readings: kernel::readings::ReadingColumns::default(),
+            readings,
             return_requests: Bits::zeros(members),
             seats: vec![SeatReport::flawless(letters.iter().map(rtt).collect())],
             guard_result: GuardResult {

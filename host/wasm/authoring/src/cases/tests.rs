@@ -2,6 +2,7 @@ use super::*;
 
 const BAN: &[u8] = include_bytes!("../../../../../plugins/prebuilt/ban-strikes.wasm");
 const REWARD: &[u8] = include_bytes!("../../../../../plugins/prebuilt/reward-flat.wasm");
+const READINGS: &[u8] = include_bytes!("../../../../../plugins/prebuilt/reward-readings.wasm");
 const SIGNING: &[u8] = include_bytes!("../../../../../plugins/prebuilt/sign-basic.wasm");
 const CHECK: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-http.wasm");
 
@@ -311,6 +312,57 @@ fn a_case_with_members_names_a_mistyped_column() {
     let case = cases("[[case]]\nname = 'c'\nmembers = [{ }]\nexpect.points = [0]").unwrap().remove(0);
     let error = case.run(&Engine::new().unwrap(), Slot::Reward, &component).unwrap_err().to_string();
     assert!(error.contains("unknown extra column `mumber."), "{error}");
+}
+
+#[test]
+fn members_repeat_their_readings_until_a_round_changes_them() {
+    let engine = Engine::new().unwrap();
+    let run = |keys: &str| {
+        let all = cases(&format!("[[case]]\nname = 'c'\n{keys}"))?;
+        all[0].run(&engine, Slot::Reward, READINGS).map(|result| result.differences)
+    };
+
+    // By default, the policy pays 10 points for a `temp` from -40 to 80.
+    let rounds = "start.readings.temp = 21.4\nrounds = [\n'+++',\n\
+                  { presence = '++- x 2', readings.temp = ['-40.000001', 80, 5] },\n'+++',\n\
+                  { presence = '+++', readings = { temp = [-40.0, 'missing', 1e10] } },\n]";
+    for keys in [
+        format!("{rounds}\nexpect.points = [20, 40, 20]"),
+        format!("{rounds}\nsettings = {{ 'readings.names' = 'other' }}\nexpect.points = [0, 0, 0]"),
+        "members = [{ readings.temp = 80 }, { readings.temp = 80.000001 }, {}]\nexpect.points = [10, 0, 0]".into(),
+    ] {
+        assert_eq!(run(&keys).unwrap(), [""; 0], "{keys}");
+    }
+
+    for (keys, expected) in [
+        ("rounds = ['+']\nstart.readings.tmp = 1", "unknown reading `tmp`; did you mean `temp`?"),
+        ("rounds = [{ presence = '+', readings.tmp = 1 }]", "unknown reading `tmp`"),
+        ("members = [{ readings.tmp = 1 }]", "unknown reading `tmp`"),
+        ("rounds = [{ presence = '+', readings.temp = [1, 2] }]", "one value for each of the 1 members"),
+        ("rounds = [{ presence = '+', reading.temp = 1 }]", "unknown field `reading`"),
+        ("rounds = ['+']\nstart.readings.temp = '21,4'", "a number such as -3.5, or \"missing\""),
+    ] {
+        let error = run(&format!("{keys}\nexpect.points = [0]")).unwrap_err().to_string();
+        assert!(error.contains(expected), "{keys}: {error}");
+    }
+}
+
+#[test]
+fn all_bits_of_data_reach_the_policy_from_the_start_or_a_round() {
+    const MISBEHAVE: &[u8] = include_bytes!("../../../../../tests/support/misbehave/misbehave.wasm");
+    let engine = Engine::new().unwrap();
+    // A failed call keeps its inputs, and this policy fails in the first round.
+    let data = |round: &str| {
+        let text = format!(
+            "[[case]]\nname = 'c'\nconfig = {{ act = 'refuse' }}\nstart.data = [4294967296, '0xffffffffffffffff']\n\
+             rounds = [{round}]\nexpect.fault = 'none'"
+        );
+        let result = cases(&text).unwrap()[0].run(&engine, Slot::Ban, MISBEHAVE).unwrap();
+        result.failed_call.unwrap().inputs.members.data
+    };
+
+    assert_eq!(data("'++'"), [1 << 32, u64::MAX]);
+    assert_eq!(data("{ presence = '+-', data = '0x8000000000000000' }"), [1 << 63, 0]);
 }
 
 #[test]

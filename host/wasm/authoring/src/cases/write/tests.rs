@@ -1,12 +1,20 @@
 use kernel::Digest;
 use kernel::policies::interface::{Column, Description, Members, RoundInput, Slot};
+use kernel::readings::{BOUND, MISSING};
 use proptest::prelude::{Strategy, any};
 use proptest::{prop_assert_eq, proptest};
 
 use super::*;
 use crate::cases::cases;
 
-/// A random call of a policy with three bytes of memory and two extra columns.
+type RandomRow = ([u64; 4], [u32; 5], [u16; 3], u8, u8, [u8; 3]);
+
+/// A reading of either sign, which a member that is not up lacks.
+fn reading(row: &RandomRow) -> i64 {
+    if row.3 == presence::UP { row.0[3] as i64 % BOUND } else { MISSING }
+}
+
+/// A random call of a policy with three bytes of memory and three extra columns.
 fn call() -> impl Strategy<Value = Inputs> {
     let row = (any::<[u64; 4]>(), any::<[u32; 5]>(), any::<[u16; 3]>(), 0_u8..3, 0_u8..5, any::<[u8; 3]>());
     let round = (any::<u32>(), any::<bool>(), any::<[u8; 32]>());
@@ -46,6 +54,7 @@ fn call() -> impl Strategy<Value = Inputs> {
                 extra: vec![
                     column("observer.0.presence", rows.iter().map(|row| i64::from(row.3)).collect()),
                     column("observer.3.rtt-us", each(|row| row[2]).into_iter().map(|v| v as i64).collect()),
+                    column("reading.temp", rows.iter().map(reading).collect()),
                 ],
             },
             memory: rows.iter().flat_map(|row| row.5).map(|byte| byte * factor as u8).collect(),
@@ -55,7 +64,7 @@ fn call() -> impl Strategy<Value = Inputs> {
 }
 
 fn description() -> Description {
-    let extra = ["observer.0.presence", "observer.3.rtt-us"].map(String::from).to_vec();
+    let extra = ["observer.0.presence", "observer.3.rtt-us", "reading.temp"].map(String::from).to_vec();
     Description { memory_bytes: 3, extra, reasons: vec!["one".into(), "two".into()], ..Description::default() }
 }
 
