@@ -2,7 +2,7 @@
 //!
 //! [`layout`] decides what the columns of a CSV file mean. Its rows ([`table`]), or the series of a [`json`] file, become
 //! marks on a [`timeline`], which is cut into [`rounds`]. A file with two possible meanings is rejected, and the error says
-//! how to choose one ([`doubts`]).
+//! how to choose one ([`doubts`]). Readings and `data` bypass the timeline ([`values`]).
 //!
 //! The file is read once, so it may be a pipe. No round can start before its end, because the meaning of its rows, the
 //! length of a round and the keys of the nodes depend on all rows. Until then, the [`sorter`] stores them on disk.
@@ -22,6 +22,7 @@ mod summary;
 mod table;
 mod timeline;
 mod times;
+mod values;
 
 use std::path::{Path, PathBuf};
 
@@ -42,6 +43,7 @@ use store::RoundFilter;
 use summary::{Columns, Share, Summary};
 use timeline::{Mark, Meaning, Timeline};
 use times::{Clock, DateOrder};
+use values::Values;
 
 const INTERVALS_SUFFIX: &str = ".intervals.csv";
 const SNAPSHOTS_SUFFIX: &str = ".snapshots.csv";
@@ -99,6 +101,7 @@ pub struct TraceFile {
 /// The rows of a file, before they are cut into rounds.
 struct Content {
     marks: Sorted<Mark>,
+    values: Values,
     nodes: Nodes,
     statuses: Statuses,
     /// `None` if the rows have a status, and so are checks or changes.
@@ -152,7 +155,7 @@ impl Content {
         clock: &Clock,
         options: &TraceOptions,
     ) -> Result<(Trace, Rounds, Summary), Failure> {
-        let Self { marks, nodes, statuses, meaning, columns, program, alternatives, overlap } = self;
+        let Self { marks, values, nodes, statuses, meaning, columns, program, alternatives, overlap } = self;
         let timeline = Timeline::new(marks, nodes, observed)?;
         let doubts = Doubts {
             timeline: &timeline,
@@ -185,8 +188,10 @@ impl Content {
 
         let grid = timeline.grid(meaning, options.interval_ms, clock.unit_ms())?;
         let mut notes = doubts.contradictions(meaning, grid, clock)?;
+        notes.extend(values.note());
+        let value_columns = values.headers();
         let checks = if meaning == Meaning::Checks { Some(timeline.share()) } else { None };
-        let (mut trace, rounds) = Rounds::cut(timeline, meaning, grid)?;
+        let (mut trace, rounds) = Rounds::cut(timeline, values, meaning, grid)?;
         trace.start_ms += clock.origin_ms();
 
         let share = match checks {
@@ -199,7 +204,11 @@ impl Content {
             format!("{} and {} count as two nodes; if they are one, use one spelling", quote(one), quote(other))
         }));
 
-        Ok((trace, rounds, Summary { files, meaning, program, columns, share, up_values, down_values, notes }))
+        Ok((
+            trace,
+            rounds,
+            Summary { files, meaning, program, columns, value_columns, share, up_values, down_values, notes },
+        ))
     }
 }
 

@@ -83,6 +83,19 @@ fn a_backtest_compares_two_limits_for_uptime() {
 }
 
 #[test]
+fn a_backtest_pays_by_the_readings_of_a_trace() {
+    let folder = tempfile::tempdir().unwrap();
+    let trace = "node,hour,reading.temp\na,0,21.4\nb,0,-3.5\na,1,85\nb,1,-3\na,2,\nb,2,-2.5\n";
+    std::fs::write(folder.path().join("t.csv"), trace).unwrap();
+    let arguments = ["policy", "backtest", "builtin:reward-readings", "--trace", "t.csv", "-o", "json"];
+    let result: Value = serde_json::from_str(&run_ok(folder.path(), &arguments)).unwrap();
+    assert_eq!(result["candidates"][0]["with_guard"]["points"], 40, "{result}");
+
+    std::fs::write(folder.path().join("t.csv"), trace.replace("reading.temp", "reading.t")).unwrap();
+    assert!(run_err(folder.path(), &arguments).1.contains("name a column `reading.temp`"));
+}
+
+#[test]
 fn builtins_are_listed_without_a_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let listed: Value = serde_json::from_str(&run_ok(folder.path(), &["policy", "builtins", "-o", "json"])).unwrap();

@@ -22,6 +22,7 @@ use super::source::{self, ROW_BYTES};
 use super::status::{Statuses, Vocabulary};
 use super::timeline::Mark;
 use super::times::Clock;
+use super::values::Values;
 use super::{Columns, Content, TraceOptions, quote, quote_all};
 
 const HINT: &str =
@@ -87,6 +88,7 @@ pub fn read(source: TextStream, clock: &mut Clock, options: &TraceOptions) -> Re
 
     Ok(Content {
         marks,
+        values: Values::default(),
         nodes,
         statuses,
         meaning: None,

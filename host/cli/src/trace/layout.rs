@@ -13,6 +13,7 @@ use super::header::{
 };
 use super::sheet::{Line, Sheet};
 use super::times::{is_time, is_time_of_day};
+use super::values::is_value_column;
 use super::{TraceOptions, quote, quote_all, status};
 
 const NAMES_HINT: &str = "or name the columns `node,time,status` for checks, `node,up_from,down_at` for periods of \
@@ -220,6 +221,13 @@ impl Layout {
         })
     }
 
+    /// The columns that may have readings or `data`. Only a row about one node at one time has such values.
+    pub fn unused_columns<'a>(&self, header: &'a Line) -> Vec<(usize, &'a String)> {
+        let (Shape::Long { time, status }, true) = (&self.shape, self.has_header) else { return Vec::new() };
+        let used: Vec<usize> = time.positions().into_iter().chain(*status).chain(self.nodes.clone()).collect();
+        header.cells.iter().enumerate().filter(|(at, _)| !used.contains(at)).collect()
+    }
+
     /// Lines above the header are skipped as titles, but sorting a file moves its header among the rows.
     fn reject_rows_above(&self, sheet: &Sheet, header: &Line) -> Result<(), Failure> {
         let Shape::Long { time, status: Some(status) } = &self.shape else { return Ok(()) };
@@ -261,7 +269,7 @@ impl Shape {
         if !nodes.is_empty() {
             // Any further column could be a status under another name.
             let status = status.or_else(|| header.find(RARE_STATUS));
-            return if status.is_some() || others.is_empty() {
+            return if status.is_some() || others.iter().all(|(_, name)| is_value_column(name)) {
                 Ok(Self::Long { time, status })
             } else {
                 Err(Mismatch::Status)

@@ -11,6 +11,7 @@ use store::RoundFilter;
 
 use super::sorter::{Key, Sorted, Sorter};
 use super::timeline::{Grid, Mark, Meaning, Timeline, rank};
+use super::values::Values;
 
 /// Maximum number of rounds: more than a year of 10 s each.
 const MAX_ROUNDS: u64 = 5_000_000;
@@ -37,6 +38,9 @@ impl Key for Change {
 #[derive(Debug)]
 pub struct Rounds {
     changes: Sorted<Change>,
+    values: Values,
+    meaning: Meaning,
+    grid: Grid,
     /// For the number that a node has in marks and changes, its position in [`Trace::names`].
     positions: Vec<u32>,
     /// The rounds in which the network was observed; `None` if that is all of them.
@@ -46,7 +50,7 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    pub fn cut(mut timeline: Timeline, meaning: Meaning, grid: Grid) -> Result<(Trace, Self), Failure> {
+    pub fn cut(mut timeline: Timeline, values: Values, meaning: Meaning, grid: Grid) -> Result<(Trace, Self), Failure> {
         let count = count_rounds(&timeline, meaning, grid)?;
         let observed = if timeline.is_sampled(meaning) { Some(observed_rounds(&timeline, grid, count)?) } else { None };
 
@@ -82,8 +86,16 @@ impl Rounds {
         }
 
         let names = nodes.into_iter().map(|(_, name, _)| name).collect();
-        let trace = Trace { names, start_ms: grid.start_ms, interval_ms: grid.interval_ms };
-        Ok((trace, Self { changes: cutter.changes.finish()?, positions, observed, selected: 0..count }))
+        let trace = Trace {
+            names,
+            start_ms: grid.start_ms,
+            interval_ms: grid.interval_ms,
+            reading_names: values.names.clone(),
+        };
+        Ok((
+            trace,
+            Self { changes: cutter.changes.finish()?, values, meaning, grid, positions, observed, selected: 0..count },
+        ))
     }
 
     /// The number of selected rounds.
@@ -108,14 +120,28 @@ impl Rounds {
     /// The selected rounds. The first one also has what remains of the changes before it.
     pub fn iter(&self) -> impl Iterator<Item = Result<TraceRound, Failure>> {
         let mut changes = self.changes.iter().peekable();
+        let mut cursor = self.values.cursor();
         self.selected.clone().map(move |round| {
             let mut latest = BTreeMap::new();
             while let Some(change) = changes.next_if(|next| !matches!(next, Ok(next) if next.round > round)) {
                 let Change { node, presence, .. } = change?;
                 latest.extend(self.positions.get(node as usize).map(|position| (*position, presence)));
             }
-            Ok(TraceRound { changes: latest.into_iter().collect(), is_unknown: self.is_unknown(round) })
+
+            let values = cursor.take(|time_ms| self.round_of_row(time_ms) <= round)?.into_iter();
+            let values =
+                values.filter_map(|(node, value)| Some((*self.positions.get(node as usize)?, value))).collect();
+            Ok(TraceRound { changes: latest.into_iter().collect(), is_unknown: self.is_unknown(round), values })
         })
+    }
+
+    /// The first round to which a row with this time applies.
+    fn round_of_row(&self, time_ms: u64) -> usize {
+        if self.meaning.is_sampled() {
+            self.grid.round_of_check(time_ms).unwrap_or(0)
+        } else {
+            self.grid.first_round_from(time_ms)
+        }
     }
 
     /// Selects some of all rounds, and moves the start of the trace to the first of them.

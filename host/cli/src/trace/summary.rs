@@ -69,6 +69,8 @@ pub struct Summary {
     pub(super) meaning: Meaning,
     pub(super) program: Option<Program>,
     pub(super) columns: Columns,
+    /// The columns with readings or `data`.
+    pub(super) value_columns: Vec<String>,
     /// Covers the whole file, and not only the selected rounds.
     pub(super) share: Share,
     pub(super) up_values: Vec<String>,
@@ -88,6 +90,11 @@ impl Summary {
         let node = if node.is_empty() { "each other column".into() } else { join(node) };
         let status = status.as_ref().map(|name| format!(", status = {}", quote(name))).unwrap_or_default();
 
+        let mut columns = format!("time = {}, node = {node}{status}", join(time));
+        if !self.value_columns.is_empty() {
+            columns += &format!(", values = {}", quote_all(&self.value_columns));
+        }
+
         let unit = if self.meaning == Meaning::Checks { "checks" } else { "rounds of nodes" };
         let mut share = format!("{} of {} {unit}", self.share.percent(), self.share.up + self.share.down);
         for (name, values) in [("up", &self.up_values), ("down", &self.down_values)] {
@@ -96,7 +103,7 @@ impl Summary {
             }
         }
 
-        vec![("trace", trace), ("columns", format!("time = {}, node = {node}{status}", join(time))), ("up", share)]
+        vec![("trace", trace), ("columns", columns), ("up", share)]
     }
 
     /// The fields of the report's `source`.
@@ -104,7 +111,7 @@ impl Summary {
         let Columns { node, time, status } = &self.columns;
         let fields = json!({
             "files": self.files, "rows": self.meaning.name(), "program": self.program.map(Program::name),
-            "columns": { "node": node, "time": time, "status": status },
+            "columns": { "node": node, "time": time, "status": status, "values": self.value_columns },
             "up": self.share.up, "down": self.share.down, "up_basis_points": self.share.basis_points(),
             "up_values": self.up_values, "down_values": self.down_values, "notes": self.notes,
         });

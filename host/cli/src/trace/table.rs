@@ -15,13 +15,16 @@ use super::source;
 use super::status::{self, Statuses, Vocabulary};
 use super::timeline::{Mark, Meaning};
 use super::times::Clock;
+use super::values::ValueReader;
 use super::{Columns, Content, TraceOptions, quote};
 
 /// Reads a trace in CSV.
 pub fn read(sheet: Sheet, clock: &mut Clock, options: &TraceOptions) -> Result<Content, Failure> {
     let (first, layout) = Layout::find(&sheet, options)?;
     let location = sheet.location().to_string();
-    let mut reader = TableReader::new(&layout, &first, clock, options);
+    let values = ValueReader::new(layout.unused_columns(&first).into_iter())
+        .map_err(|failure| failure.at(format!("{location}:{}", first.number)))?;
+    let mut reader = TableReader::new(&layout, &first, values, clock, options);
     sheet.for_each_row(&first, layout.has_header, |row| reader.read_row(row))?;
 
     if reader.marks.is_empty()
@@ -46,10 +49,17 @@ struct TableReader<'a> {
     /// The field of the rows so far.
     field: Option<String>,
     marks: Sorter<Mark>,
+    values: ValueReader,
 }
 
 impl<'a> TableReader<'a> {
-    fn new(layout: &'a Layout, first: &'a Line, clock: &'a mut Clock, options: &'a TraceOptions) -> Self {
+    fn new(
+        layout: &'a Layout,
+        first: &'a Line,
+        values: ValueReader,
+        clock: &'a mut Clock,
+        options: &'a TraceOptions,
+    ) -> Self {
         let status = match layout.shape {
             Shape::Long { status, .. } => status.and_then(|at| first.cells.get(at)),
             Shape::Wide { .. } | Shape::Periods { .. } => None,
@@ -67,6 +77,7 @@ impl<'a> TableReader<'a> {
             alternatives,
             field: None,
             marks: Sorter::default(),
+            values,
         }
     }
 
@@ -88,6 +99,9 @@ impl<'a> TableReader<'a> {
                     None => Presence::Up,
                 };
                 self.marks.push(Mark { node, time_ms, presence })?;
+                if presence == Presence::Up {
+                    self.values.read_row(node, time_ms, |at| row.cell(at))?;
+                }
             }
             Shape::Wide { time, nodes } => {
                 let time_ms = self.clock.read(row, time)?;
@@ -196,9 +210,10 @@ impl<'a> TableReader<'a> {
 
         let columns = Columns { node: names(&self.layout.nodes), time: names(&time), status };
         let alternatives = names(&self.layout.alternatives);
-        let Self { marks, nodes, statuses, layout, .. } = self;
+        let Self { marks, values, nodes, statuses, layout, .. } = self;
         let marks = marks.finish()?;
-        Ok(Content { marks, nodes, statuses, meaning, columns, program: layout.program, alternatives, overlap })
+        let values = values.finish()?;
+        Ok(Content { marks, values, nodes, statuses, meaning, columns, program: layout.program, alternatives, overlap })
     }
 }
 

@@ -6,6 +6,7 @@ mod exports;
 mod fuzzing;
 mod large;
 mod misreads;
+mod values;
 
 /// Reads a file with the options of a command line.
 fn read_with(text: &str, arguments: &str) -> Result<TraceFile, Failure> {
@@ -145,7 +146,7 @@ fn the_summary_names_the_columns_and_the_share_that_is_up() {
     );
 
     let json = summary.json();
-    assert_eq!(json["columns"], serde_json::json!({ "node": ["Host"], "time": ["ts"], "status": "ok" }));
+    assert_eq!(json["columns"], serde_json::json!({ "node": ["Host"], "time": ["ts"], "status": "ok", "values": [] }));
     assert_eq!(json["up_basis_points"], 8_000);
 
     let periods = read_with("node,up_from_hour,down_at_hour\na,0,4\nb,0,1\n", "").unwrap();

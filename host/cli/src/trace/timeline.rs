@@ -64,7 +64,7 @@ pub struct Timeline {
 }
 
 /// The times of the rounds.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct Grid {
     pub start_ms: u64,
     pub interval_ms: u64,

@@ -17,7 +17,7 @@ pub use comparison::{ChangedMember, Comparison, DifferenceKind};
 use score::Sighting;
 pub use score::{Exclusions, MemberScore, Sample, Score};
 use trace::TraceCluster;
-pub use trace::{Trace, TraceRound};
+pub use trace::{ReportedValue, Trace, TraceRound};
 
 use crate::members::QueueState;
 use crate::policies::PolicyRow;

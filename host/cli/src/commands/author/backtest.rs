@@ -188,6 +188,16 @@ impl Backtest {
             return Err(Failure::usage("a signing policy judges records, and a trace has none", hint));
         }
 
+        for policy in policies.iter().flatten() {
+            if let Some(name) = policy.row.description.readings().find(|name| !file.trace.reading_names.contains(name))
+            {
+                return Err(Failure::new(
+                    format!("{} needs the reading `{name}`, but the trace has none", printable(&policy.label)),
+                    format!("use a CSV file with a row for each node and time, and name a column `reading.{name}`"),
+                ));
+            }
+        }
+
         let defaults = library.default_policies()?;
         let count = file.rounds.count();
         let mut rounds = file.rounds.iter();

@@ -1,6 +1,7 @@
 use super::*;
 use crate::Points;
 use crate::policies::interface::{Policy, Slot, flag};
+use crate::readings::MISSING;
 use crate::round::{Presence, cause};
 use crate::testing::NativePolicy;
 use crate::transcripts::world::{SimulatedRound, World, node, policy};
@@ -54,12 +55,12 @@ fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
     };
     let round = |at: usize| TraceRound {
         changes: (0..).zip(nodes.iter().map(|node| presence(node.as_bytes()[at]))).collect(),
-        is_unknown: false,
+        ..TraceRound::default()
     };
 
     let names = vec![String::new(); nodes.len()];
     let rounds = nodes[0].len();
-    let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS };
+    let trace = Trace { names, start_ms: ROUND_MS, interval_ms: ROUND_MS, ..Trace::default() };
     let settings = trace.settings();
     let score = Score::new(rounds as u64, 2 * ROUND_MS);
     let policies = [(policy(ban), &row(ban)), (policy(REWARD), &row(REWARD))];
@@ -67,6 +68,43 @@ fn run_trace_with(ban: &str, nodes: &[&str], rules: Rules) -> (Score, Score) {
     let steps: Vec<Step> =
         (1..=rounds).map(|at| Step::TraceRound { following: (at < rounds).then(|| round(at)) }).collect();
     run_steps(Run::on_trace((&trace, &round(0)), settings, &policies, rules, score), &steps, ban)
+}
+
+#[test]
+fn a_traced_node_reports_its_last_values_while_it_is_up() {
+    let temp = |millionths| ReportedValue::Reading("temp".into(), millionths);
+    let round = |changes: &[(u32, Presence)], values| TraceRound { changes: changes.into(), is_unknown: false, values };
+    let first = round(&[(0, Presence::Up), (1, Presence::Up)], vec![(0, temp(-7)), (1, ReportedValue::Data(u64::MAX))]);
+    let following = [
+        Some(round(&[(1, Presence::Down)], vec![(1, temp(5))])),
+        Some(round(&[(1, Presence::Up)], vec![(0, temp(MISSING))])),
+        None,
+    ];
+
+    let reading_names = "temp".parse().unwrap();
+    let trace = Trace { names: vec![String::new(); 2], start_ms: ROUND_MS, interval_ms: ROUND_MS, reading_names };
+    let mut reward = row(REWARD);
+    reward.description.extra = vec!["reading.temp".into()];
+    let policies = [(policy(REWARD), &reward)];
+    let mut run =
+        Run::on_trace((&trace, &first), trace.settings(), &policies, Rules::default(), Score::new(3, ROUND_MS));
+
+    let mut seen = Vec::new();
+    for following in following {
+        run.advance(&Step::TraceRound { following }, &mut |inputs| {
+            let members = inputs.inputs(Slot::Reward).unwrap().members;
+            seen.push((members.extra[0].values.clone(), members.data));
+            inputs.run(None, Some(&NativePolicy::parse(REWARD)), "native").0
+        });
+    }
+    assert_eq!(
+        seen,
+        [
+            (vec![-7, MISSING], vec![0, u64::MAX]),
+            (vec![-7, MISSING], vec![0, 0]),
+            (vec![MISSING, 5], vec![0, u64::MAX])
+        ]
+    );
 }
 
 #[test]

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use super::Score;
 use crate::policies::PolicyRow;
 use crate::policies::interface::{Slot, presence};
+use crate::readings::{ReadingColumns, ReadingNames, Reported};
 use crate::replay::simulation::{Decide, NextRound, Rules};
 use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{
@@ -29,6 +30,8 @@ pub struct Trace {
     pub start_ms: u64,
     /// The length of a round.
     pub interval_ms: u64,
+    /// The readings that the trace has columns for.
+    pub reading_names: ReadingNames,
 }
 
 /// One round of a trace.
@@ -38,6 +41,16 @@ pub struct TraceRound {
     pub changes: Vec<(u32, Presence)>,
     /// Whether nobody looked in this round, so that all nodes are unknown in it.
     pub is_unknown: bool,
+    /// What nodes report from this round on, whenever they are up.
+    pub values: Vec<(u32, ReportedValue)>,
+}
+
+/// One value in the pongs of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReportedValue {
+    Data(u64),
+    /// A name, and millionths or [`MISSING`](crate::readings::MISSING).
+    Reading(String, i64),
 }
 
 impl Trace {
@@ -49,7 +62,12 @@ impl Trace {
     /// The default settings for this trace. Joins have no limits, because the traced network admitted all its nodes.
     pub fn settings(&self) -> Settings {
         let nodes = self.names.len().max(1) as u64;
-        Settings { members: nodes, joins_round: nodes, ..Settings::for_interval(self.interval_ms) }
+        Settings {
+            members: nodes,
+            joins_round: nodes,
+            reading_names: self.reading_names.clone(),
+            ..Settings::for_interval(self.interval_ms)
+        }
     }
 }
 
@@ -76,6 +94,8 @@ pub(super) struct TraceCluster {
     latest: Vec<Presence>,
     /// What the super sees in the next round: `latest`, or nothing if that round is unknown.
     observed: Vec<Presence>,
+    /// What each node reports in the next round. It stays empty in a trace without values.
+    reported: Vec<Reported>,
     /// The report of the next round; `None` at the end of the trace.
     report: Option<Report>,
 }
@@ -93,6 +113,7 @@ impl TraceCluster {
             policies: policies.iter().map(|(policy, row)| (row.slot, *policy)).collect(),
             latest: vec![Presence::Unknown; trace.names.len()],
             observed: Vec::new(),
+            reported: Vec::new(),
             report: None,
             start_ms: trace.start_ms,
             interval_ms: trace.interval_ms,
@@ -165,6 +186,9 @@ impl TraceCluster {
             }
         }
         self.observed = if round.is_unknown { Vec::new() } else { self.latest.clone() };
+        for (node, value) in &round.values {
+            self.set_value(*node as usize, value);
+        }
 
         for node in self.joining_nodes() {
             self.apply(&Command::Join(Join {
@@ -179,6 +203,15 @@ impl TraceCluster {
                 service: None,
                 invitation: None,
             }));
+        }
+    }
+
+    fn set_value(&mut self, node: usize, value: &ReportedValue) {
+        self.reported.resize_with(self.latest.len(), Reported::default);
+        let Some(reported) = self.reported.get_mut(node) else { return };
+        match value {
+            ReportedValue::Data(data) => reported.data = *data,
+            ReportedValue::Reading(name, millionths) => reported.readings.set(name, *millionths),
         }
     }
 
@@ -207,11 +240,19 @@ impl TraceCluster {
         let settled = self.state.meta.settled;
         let mut return_requests = Bits::zeros(state.queue.len());
         let mut codes = Vec::with_capacity(state.queue.len());
+        let mut data = Vec::with_capacity(state.queue.len());
+        let mut readings = ReadingColumns::missing(state.reading_names(), state.queue.len());
         for (at, (node, member)) in state.queued().enumerate() {
             let presence = presence_of(&self.observed, node);
             codes.push(presence.code());
             if member.asks_to_return(settled, presence) {
                 return_requests.set(at);
+            }
+
+            let reported = self.reported.get(position(node)).filter(|_| presence == Presence::Up);
+            data.push(reported.map_or(0, |reported| reported.data));
+            if let Some(reported) = reported {
+                readings.set_member(at, &reported.readings);
             }
         }
 
@@ -222,7 +263,7 @@ impl TraceCluster {
             facts: column(&codes, presence::DOWN, fact::MISSED),
             pinged: codes.iter().map(|code| u8::from(*code != presence::UNKNOWN)).collect(),
             answered: codes.iter().map(|code| u8::from(*code == presence::UP)).collect(),
-            data: vec![0; codes.len()],
+            data,
             presence: codes,
             addresses: Vec::new(),
             return_requests,
@@ -230,7 +271,7 @@ impl TraceCluster {
             guard_result: GuardResult::default(),
             checks: None,
             excuses: None,
-            readings: crate::readings::ReadingColumns::default(),
+            readings,
         };
         report.guard_result = guard::evaluate(&report, state);
         report
