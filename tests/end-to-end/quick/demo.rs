@@ -77,6 +77,25 @@ fn console_commands_work() {
     assert!(demo.wait_for_exit().success());
 }
 
+#[test]
+fn a_typed_reading_is_paid_until_it_is_removed() {
+    let folder = tempfile::tempdir().unwrap();
+    let options = "--followers 1 --flaky 0 --validators 0";
+    let (mut demo, api) = start_demo(folder.path(), options);
+    demo.wait_for_line("a round with the follower", |line| line.contains(" up 1,"));
+    let wait_for_reason = |reason: &str| {
+        until(reason, || get(&api, "/v1/nodes/follower-1/explain").to_string().contains(reason).then_some(()));
+    };
+
+    demo.type_and_expect("reading super-1 temp=1", &["reports no readings"]);
+    type_and_wait(&mut demo, "reading follower-1 temp=-3.5", &["reports temp = -3.5", "readings.names = temp"]);
+    type_and_wait(&mut demo, "swap reward builtin:reward-readings", &["decides from round"]);
+    wait_for_reason("reported plausible readings");
+
+    demo.type_line("reading follower-1 temp=none");
+    wait_for_reason("reported no reading `temp`");
+}
+
 /// Types a command, and waits for lines with these texts, in any order.
 fn type_and_wait(demo: &mut Process, typed: &str, wanted: &[&str]) {
     let from = demo.printed().len();

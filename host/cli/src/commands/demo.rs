@@ -35,8 +35,8 @@ const MAX_FOLLOWERS: i64 = 2_000;
 /// --data-dir. The first line shows the address of the REST API.
 #[derive(Debug, Args)]
 #[command(after_help = "The demo reads commands from standard input: kill NAME, restart NAME, break NAME, \
-repair NAME, pool, lag NAME 300ms, partition A,B|C, heal, overclaim NAME, swap SLOT FILE|builtin:NAME [JSON], \
-accept rounds|SLOT, rollback SLOT, status, help, quit.
+repair NAME, pool, reading NAME temp=21.4, lag NAME 300ms, partition A,B|C, heal, overclaim NAME, \
+swap SLOT FILE|builtin:NAME [JSON], accept rounds|SLOT, rollback SLOT, status, help, quit.
 
 Examples:
   pingward demo

@@ -6,6 +6,7 @@ mod member;
 mod owner;
 mod page;
 mod policies;
+mod readings;
 mod services;
 mod show;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use config::input::{is_too_large, read_line};
 use kernel::nearest;
 use kernel::policies::interface::Slot;
+use kernel::readings::{self, MISSING, NAME_RULE};
 use tokio::sync::mpsc;
 
 use super::cluster::MAX_LAG;
@@ -21,6 +22,7 @@ pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a 
   repair NAME         makes the mirror fresh again
   explain NAME        says why the member has its state, and lists its outages
   pool                lists the mirrors, and whether they may get traffic
+  reading NAME t=3.5  makes the follower report a reading; t=none ends that
   lag NAME 300ms      delays all messages from and to the node; 0ms ends that
   partition A,B|C     cuts the network between A,B and C, or around one side
   heal                ends all partitions and delays
@@ -32,13 +34,14 @@ pub const HELP: &str = "  kill NAME           kills the node as with kill -9; a 
   help                shows this list
   quit                ends the demo";
 
-const COMMANDS: [&str; 16] = [
+const COMMANDS: [&str; 17] = [
     "kill",
     "restart",
     "break",
     "repair",
     "explain",
     "pool",
+    "reading",
     "lag",
     "partition",
     "heal",
@@ -65,6 +68,15 @@ pub enum ConsoleCommand {
     Explain(String),
     /// List the pool.
     Pool,
+    /// Set a follower's reading.
+    Reading {
+        /// The node's name.
+        follower: String,
+        /// The reading's name.
+        name: String,
+        /// [`MISSING`] removes the reading.
+        millionths: i64,
+    },
     /// Delay a node's messages.
     Lag {
         /// The node's name.
@@ -150,6 +162,7 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
         "repair" => with_name(ConsoleCommand::Repair),
         "explain" => with_name(ConsoleCommand::Explain),
         "pool" => without_arguments(ConsoleCommand::Pool),
+        "reading" => reading(&rest),
         "lag" => lag(&rest),
         "partition" => partition(&rest),
         "heal" => without_arguments(ConsoleCommand::Heal),
@@ -174,6 +187,21 @@ pub fn parse(line: &str) -> Option<Result<ConsoleCommand, String>> {
             Err(format!("unknown command `{}`{near}; the commands are:\n{HELP}", crate::client::printable(other)))
         }
     })
+}
+
+fn reading(rest: &[&str]) -> Result<ConsoleCommand, String> {
+    let usage = "write `reading NAME READING=NUMBER`, such as `reading follower-1 temp=21.4`; `temp=none` removes it";
+    let [follower, assignment] = rest else { return Err(usage.into()) };
+    let (name, value) = assignment.split_once('=').ok_or(usage)?;
+    if !readings::is_name(name) {
+        return Err(format!("`{}` cannot name a reading: {NAME_RULE}", crate::client::printable(name)));
+    }
+
+    let millionths = match value {
+        "none" => MISSING,
+        _ => readings::parse(value).map_err(|error| format!("`{}` is {error}", crate::client::printable(value)))?,
+    };
+    Ok(ConsoleCommand::Reading { follower: (*follower).to_string(), name: name.into(), millionths })
 }
 
 fn lag(rest: &[&str]) -> Result<ConsoleCommand, String> {
@@ -239,6 +267,8 @@ mod tests {
             "repair a",
             "explain a",
             "pool",
+            "reading a t=3.5",
+            "reading a t=none",
             "lag a 300ms",
             "partition a,b|c",
             "heal",
@@ -295,6 +325,10 @@ mod tests {
             ("rollback", "write `rollback SLOT`"),
             ("quit now", "`quit` takes no arguments"),
             ("kil a", "did you mean `kill`?"),
+            ("reading a temp", "write `reading NAME READING=NUMBER`"),
+            ("reading a 2m=1", "`2m` cannot name a reading"),
+            ("reading a temp=21,4", "`21,4` is not a number"),
+            ("reading a temp=1e10", "`1e10` is not between"),
             ("lag a", "write `lag NAME 300ms`"),
             ("lag a 300", "write `lag NAME 300ms`"),
             ("lag a 61s", "at most 60 s"),

@@ -292,6 +292,9 @@ impl Demo {
             ConsoleCommand::Pool => {
                 self.cluster.read(|state| self.pool.list(state)).ok_or_else(|| self.cluster.no_super_runs())
             }
+            ConsoleCommand::Reading { follower, name, millionths } => {
+                self.cluster.set_reading(&follower, &name, millionths).await
+            }
             ConsoleCommand::Lag { name, delay } => self.cluster.lag(&name, delay),
             ConsoleCommand::Partition(sides) => self.cluster.partition(&sides),
             ConsoleCommand::Heal => Ok(self.cluster.heal()),
