@@ -11,6 +11,7 @@
 //! The pages use pingward's default ports. If the machine allows it, the shell therefore gets its own network
 //! namespace.
 
+mod readings;
 mod tour;
 
 use std::os::unix::fs::symlink;
@@ -53,7 +54,8 @@ const PAGES: &[&str] = &[
 ];
 
 /// The pages whose commands other tests type, because they need a cluster or a machine of their own.
-const TYPED_ELSEWHERE: &[&str] = &["mirrors.md", "own-follower.md", "production.md", "reference/stolen-secrets.md"];
+const TYPED_ELSEWHERE: &[&str] =
+    &["mirrors.md", "own-follower.md", "production.md", "readings.md", "reference/stolen-secrets.md"];
 
 /// All pages as one text.
 fn pages(repository: &Path) -> String {
