@@ -181,6 +181,10 @@ impl Backtest {
         period::check_end(&self.period.filter(), file.rounds.skipped() + file.rounds.count())?;
 
         let settings = apply_settings(file.trace.settings(), &self.set)?;
+        // A cluster with readings has a lower limit on its members.
+        settings.check().map_err(|error| {
+            Failure::new(format!("no cluster can run this trace: {error}"), "export fewer nodes, or fewer columns")
+        })?;
         let library = Library::new(&settings, None)?;
         let policies = self.load(&library)?;
         if has_signing_policy(&policies) {
