@@ -20,8 +20,7 @@ impl Cluster {
         } else {
             let added = self.keep_reading(name).await?.map(|answer| format!("\n{answer}")).unwrap_or_default();
             let value = readings::format(millionths);
-            let url = self.rest_url();
-            format!("{follower} reports {name} = {value}; see it with: pingward nodes {follower} --api {url}{added}")
+            format!("{follower} reports {name} = {value}; with the token, its page in the console shows that{added}")
         };
         member.faults.change_reported(|reported| reported.readings.set(name, millionths));
         Ok(text)
