@@ -437,6 +437,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
         }),
         audit_reports: Default::default(),
         hub: Hub::new(group.clone(), node),
+        relay: supernode::records::relay::Relay::new(key(1), Default::default()),
         key: Arc::new(key(1)),
         group,
         store,

@@ -198,10 +198,11 @@ impl State {
         self.meta.settings_next.as_ref().map_or(&self.meta.settings, |(_, next)| next).hide_payout_addresses == 1
     }
 
-    /// Whether validators may send records to the node with this key.
+    /// Whether validators may send records to the node with this key. Supers fetch them for backups.
     pub fn may_read_records(&self, key: &NodeId) -> bool {
         let is_member = self.members.get(key).is_some_and(|member| member.retirement().is_none());
-        !self.is_closed() || self.validators.get(key).is_some() || (is_member && self.check_key(key).is_ok())
+        let serves_cluster = self.validators.get(key).is_some() || self.meta.has_seat(*key);
+        !self.is_closed() || serves_cluster || (is_member && self.check_key(key).is_ok())
     }
 
     pub fn key_status(&self, key: &NodeId) -> Option<&KeyStatus> {

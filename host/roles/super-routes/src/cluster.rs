@@ -1,6 +1,7 @@
 //! Membership of the group of supers. Any super accepts requests for changes, and the leader decides on them.
 
 pub mod backup;
+pub mod backup_records;
 pub mod changes;
 pub mod page;
 pub mod restore;

@@ -114,6 +114,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Admin: cluster::add),
     route!(Auditor: cluster::state),
     route!(Auditor: cluster::backup::backup),
+    route!(Auditor: cluster::backup_records::backup_records),
     route!(Operator: cluster::backup::report),
     route!(Auditor: cluster::restore::status),
     route!(Admin: cluster::restore::confirm),

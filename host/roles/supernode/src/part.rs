@@ -17,6 +17,7 @@ use crate::joining::ListedNodes;
 use crate::metrics::SuperMetrics;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
+use crate::records::relay::Relay;
 use crate::rounds::main_loop::PingOrder;
 use crate::shadow::Shadows;
 use crate::statements::AuditReports;
@@ -50,6 +51,8 @@ pub struct SuperPart {
     pub public_url: Option<String>,
     /// The validators that are attached here.
     pub hub: Hub,
+    /// Fetches sealed records from the validators, for backups.
+    pub relay: Relay,
     /// How far the validators have checked the rounds. They report only to the leader.
     pub audit_reports: AuditReports,
     /// Problems that need an operator.

@@ -13,3 +13,4 @@
 
 pub mod hub;
 pub mod ordering;
+pub mod relay;

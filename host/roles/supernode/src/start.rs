@@ -30,6 +30,7 @@ use crate::group::Disks;
 use crate::joining::ListedNodes;
 use crate::policy_manager::PolicyManager;
 use crate::records::hub::Hub;
+use crate::records::relay::Relay;
 use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeContext};
 use crate::rounds::peers::Peers;
 use crate::shadow::Shadows;
@@ -160,6 +161,7 @@ fn create_part(
         public_inputs: config.public_inputs,
         public_url: config.announced_url(base.rest_address, &replica.addresses.address),
         hub,
+        relay: Relay::new(base.key.clone(), base.options.network_faults.clone()),
         audit_reports,
         alerts,
         key: Arc::new(base.key.clone()),

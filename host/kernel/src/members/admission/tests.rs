@@ -60,6 +60,7 @@ fn a_new_cluster_admits_a_follower_from_another_machine_only_with_an_invitation(
     }
     assert_eq!(join(9, "10.0.0.2", Some("one")), None);
     assert!(world.state.may_read_records(&id(9)) && !world.state.may_read_records(&id(10)));
+    assert!(world.state.may_read_records(&world.state.meta.seats[0].holder.node), "a super fetches them for backups");
 }
 
 #[test]
