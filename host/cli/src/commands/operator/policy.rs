@@ -7,6 +7,7 @@ mod approve;
 pub mod approvers;
 pub mod find;
 mod readiness;
+mod restore_file;
 mod shadow;
 mod stage;
 mod status;
@@ -35,6 +36,7 @@ use self::activate::{Activate, confirm_swap, handover_text};
 use self::apply::Apply;
 use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use self::approvers::Approvers;
+use self::restore_file::RestoreFile;
 use self::shadow::ShadowPolicy;
 use self::stage::Stage;
 use self::status::{Status, policies_of_slot};
@@ -71,6 +73,7 @@ pub enum Policy {
     Activate(Activate),
     Accept(AcceptPolicy),
     Rollback(Rollback),
+    RestoreFile(RestoreFile),
 }
 
 impl Policy {
@@ -95,6 +98,7 @@ impl Policy {
             Self::Activate(activate) => block_on(activate.run()),
             Self::Accept(accept) => block_on(accept.run()),
             Self::Rollback(rollback) => block_on(rollback.run()),
+            Self::RestoreFile(restore) => block_on(restore.run()),
         }
     }
 }

@@ -35,7 +35,7 @@ impl FileAlerts {
         let mut waiting = Vec::new();
         let mut shared = Vec::new();
         let mut is_staging = false;
-        let mut local = load_problems(file);
+        let mut local = load_problems(state, file);
 
         let mut is_first_hand = false;
         let node = file.reading.node;
@@ -191,7 +191,7 @@ fn why_settings_wait(state: &State) -> (String, String) {
 }
 
 /// Visitors can read alerts, and an error may quote a secret of the file. So only `config check` and the log show it.
-fn load_problems(file: &LoadedFile) -> Vec<FileProblem> {
+fn load_problems(state: &State, file: &LoadedFile) -> Vec<FileProblem> {
     let invalid =
         |what| FileProblem { what, remedy: "`pingward config check` says why; correct it, and reload".into() };
     let of_file = file.not_loaded.iter().map(|not_loaded| match not_loaded {
@@ -207,7 +207,14 @@ fn load_problems(file: &LoadedFile) -> Vec<FileProblem> {
 
     let unreadable = file.policies.iter().filter(|(_, policy)| policy.change.is_none());
     let of_components = unreadable.map(|(slot, _)| {
-        invalid(format!("this super cannot read the component of [policy.{slot}] in its config file"))
+        let mut problem =
+            invalid(format!("this super cannot read the component of [policy.{slot}] in its config file"));
+        if state.slot(*slot).row.active.is_some() {
+            problem.remedy.push_str(&format!(
+                ". If the file is lost, `pingward policy restore-file {slot}` writes the active component there"
+            ));
+        }
+        problem
     });
     of_file.chain(of_components).collect()
 }
