@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(crate) use arguments::check_paths;
 use config::input::{self, Limited, TextPieces};
 use config::paths::FORBIDDEN_HINT;
-pub use destination::{Destination, Existing, Prepared, write_failure};
+pub use destination::{Destination, Existing, Prepared, Writer, write_failure};
 pub use own_file::OwnFile;
 
 use crate::failure::Failure;

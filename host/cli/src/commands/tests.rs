@@ -344,6 +344,8 @@ fn commands_of_the_documentation_are_valid() {
         "nodes --list mirrors --label country=DE --label tier=1",
         "cluster add 8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c@10.0.0.2:7001",
         "cluster backup lab.backup --force --read local",
+        "cluster backup backups --keep 7 --no-records",
+        "policy restore-file reward --config node.toml",
         "cluster restore lab.backup --config node.toml",
         "cluster promote super-2 --config node.toml",
         "cluster remove 8a88e3dd --api 127.0.0.1:1 --token-file t",

@@ -149,29 +149,22 @@ impl Destination {
         Ok(Prepared { destination: self, bytes, draft })
     }
 
-    /// Downloads a route, and returns the number of bytes. A file appears only after `verify` has accepted its draft. A
-    /// stream gets the bytes as they arrive, and has no such result.
-    pub async fn download<T>(
-        &self,
-        api: &ApiClient,
-        route: &str,
-        verify: impl FnOnce(&Path) -> Result<T, Failure>,
-    ) -> Result<(u64, Option<T>), Failure> {
+    /// Downloads a route, and returns the number of bytes.
+    pub async fn download(&self, api: &ApiClient, route: &str) -> Result<u64, Failure> {
+        let mut writer = self.begin()?;
+        let bytes = api.download(route, &mut |piece| writer.write(piece)).await?;
+        writer.commit()?;
+        Ok(bytes)
+    }
+
+    /// Begins to write content that is too large for memory.
+    pub fn begin(&self) -> Result<Writer<'_>, Failure> {
         let Target::File(file) = &self.target else {
-            let mut stream = self.open_stream()?;
-            return Ok((api.download(route, &mut |piece| self.send(&mut stream, piece)).await?, None));
+            return Ok(Writer { destination: self, file: self.open_stream()?, draft: None, bytes: 0 });
         };
 
-        let failed = |error: io::Error| self.failure(&error);
-        let (draft, mut written) = create_draft(file).map_err(failed)?;
-        let draft = Draft(draft);
-
-        let bytes = api.download(route, &mut |piece| written.write_all(piece).map_err(failed)).await?;
-        written.sync_all().map_err(failed)?;
-        let verified = verify(&draft.0)?;
-
-        self.place(&draft, file)?;
-        Ok((bytes, Some(verified)))
+        let (draft, file) = create_draft(file).map_err(|error| self.failure(&error))?;
+        Ok(Writer { destination: self, file: Some(file), draft: Some(Draft(draft)), bytes: 0 })
     }
 
     /// Prints what was written. If the content went to standard output, this goes to standard error.
@@ -231,6 +224,45 @@ impl Prepared<'_> {
             (Some(draft), Target::File(file)) => destination.place(draft, file),
             _ => destination.send(&mut destination.open_stream()?, self.bytes).or_else(Failure::unless_output_closed),
         }
+    }
+}
+
+/// Content that is being written. A stream gets the bytes at once, and a file appears only with the commit.
+#[derive(Debug)]
+pub struct Writer<'a> {
+    destination: &'a Destination,
+    /// `None` stands for standard output.
+    file: Option<File>,
+    draft: Option<Draft>,
+    bytes: u64,
+}
+
+impl Writer<'_> {
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.bytes += bytes.len() as u64;
+        self.destination.send(&mut self.file, bytes)
+    }
+
+    /// The number of bytes so far.
+    pub const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The file with the content so far; `None` for a stream.
+    pub fn draft(&self) -> Option<&Path> {
+        self.draft.as_ref().map(|draft| draft.0.as_path())
+    }
+
+    pub fn commit(self) -> Result<(), Failure> {
+        let destination = self.destination;
+        destination.file().map_or(Ok(()), |file| self.commit_as(file))
+    }
+
+    /// Gives a file another name in the same folder.
+    pub fn commit_as(self, path: &Path) -> Result<(), Failure> {
+        let (Some(draft), Some(file)) = (&self.draft, &self.file) else { return Ok(()) };
+        file.sync_all().map_err(|error| self.destination.failure(&error))?;
+        self.destination.place(draft, path)
     }
 }
 

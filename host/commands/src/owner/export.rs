@@ -18,7 +18,7 @@ pub(crate) async fn download(
     output: OutputOptions,
 ) -> Result<(), Failure> {
     let destination = Destination::find(file, Existing::ReplaceIf(force))?;
-    let (bytes, _) = destination.download(api, route, |_| Ok(())).await?;
+    let bytes = destination.download(api, route).await?;
     report(&destination, file, bytes, output)
 }
 

@@ -1,5 +1,6 @@
-//! `record import`: sends the records of an export to a node, which checks and stores them.
+//! `record import`: sends the records of a backup or an export to a node, which checks and stores them.
 
+mod backup;
 mod batches;
 mod tally;
 #[cfg(test)]
@@ -28,9 +29,12 @@ use crate::text::{note, pluralize};
 
 const HINT: &str = "use the output of `pingward record watch --after 0 --once --output json`";
 
-/// Store the records of an export on a validator or follower
+/// Store the records of a backup or an export on a validator or follower
 ///
-/// FILE is the output of `pingward record watch --output json` from any node, also from before a restore. The node checks
+/// FILE is a file of `pingward cluster backup`; one from a folder of backups needs the folder `records` beside it. A cluster
+/// that was restored from that backup needs no --keys.
+///
+/// FILE can also be the output of `pingward record watch --output json` from any node, also from before a restore. The node checks
 /// each certificate, and stores the records that it lacks. The other nodes copy them from a validator, so import them
 /// there. The command continues past damage, lists what it has left out, and then fails. Running it again is safe.
 ///
@@ -40,11 +44,12 @@ const HINT: &str = "use the output of `pingward record watch --after 0 --once --
 /// running the command without FILE on a super. Wrong keys can make forged records valid.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
+  pingward record import lab.backup --config validator-1/node.toml
   pingward record watch --once --json --api http://10.0.0.7:8080 > all.new && mv all.new records.jsonl
   pingward record import records.jsonl --keys keys.json --config validator-1/node.toml
   pingward record import --keys keys.json --config super-1/node.toml")]
 pub struct Import {
-    /// The export; `-` reads standard input
+    /// The backup or the export; `-` reads an export from standard input
     #[arg(value_name = "FILE|-", required_unless_present = "keys")]
     file: Option<PathBuf>,
     /// The output of `pingward validators keys` that was saved with the export, for validators that a restored backup lacks
@@ -88,6 +93,10 @@ impl Import {
             None => None,
         };
 
+        if backup::is_backup(path) {
+            return Box::pin(backup::import(&api, path, keys_failure, self.connection.output)).await;
+        }
+
         let mut batches = Batches::default();
         let mut upload = Upload::new(&api);
         let read = read_into(&mut file, &mut batches, &mut upload).await;
@@ -98,7 +107,7 @@ impl Import {
         let outcome = Outcome { file, read: batches.read, tally: upload.tally, keys_failure, stop };
         let result = outcome.result();
         if let (Ok(()), Some(failure)) = (&result, &outcome.keys_failure) {
-            note(&format!("note: all records are stored, although --keys was not confirmed: {}", failure.message));
+            note_unconfirmed_keys(failure);
         }
         if outcome.tally.accepted.is_empty() {
             return result;
@@ -194,6 +203,10 @@ impl Outcome {
             }
         }
     }
+}
+
+fn note_unconfirmed_keys(failure: &Failure) {
+    note(&format!("note: all records are stored, although --keys was not confirmed: {}", failure.message));
 }
 
 fn stopped(line: u64, mut cause: Failure) -> Failure {

@@ -3,7 +3,7 @@
 pub mod entries;
 pub(super) mod file;
 pub(super) mod keys;
-pub(super) mod ranges;
+pub mod ranges;
 
 use api::header::Header;
 use api::view::{CertificateView, RecordView, SignatureView, SignedTimeView};

@@ -48,9 +48,14 @@ impl Budget {
     }
 }
 
+/// The space that records leave free on a disk of this size, also those of a backup.
+pub fn reserve_bytes(size_bytes: u64) -> u64 {
+    (size_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES)
+}
+
 impl DiskUse {
     fn reserve_bytes(self) -> u64 {
-        (self.size_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES)
+        reserve_bytes(self.size_bytes)
     }
 
     /// A follower's limit, or less if the disk would otherwise fall below the reserve.

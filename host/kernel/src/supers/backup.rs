@@ -3,8 +3,11 @@
 //! A download is no backup: it can fail at the client, and an audit discards it. So the client reports a backup once the
 //! file is verified and on its disk.
 
+pub mod rotation;
+
 use minicbor::{Decode, Encode};
 
+use crate::records::record_set::RecordSet;
 use crate::{Feature, Rejection, Reply, State};
 
 /// The age from which a daily backup is overdue, ms. The rule `PingwardBackupOld` has the same limit.
@@ -23,6 +26,11 @@ impl State {
         self.require(Feature::BackupTime)?;
         self.meta.last_backup_ms = Some(self.advance_time(backup.now_ms));
         Ok(Reply::Done)
+    }
+
+    /// The records that a backup of this state must have.
+    pub fn records_to_back_up(&self) -> RecordSet {
+        self.sealed_records().without(&self.given_up_records())
     }
 
     /// `None` if no backup was reported since the cluster was created or restored.

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api::view::RestoreView;
 use config::{Config, Role, Storage};
+use kernel::records::record_set::RecordSet;
 use kernel::records::validators::Validator;
 use kernel::supers::restore::contents::Contents;
 use kernel::{ClusterId, NodeId, RoundId, Super};
@@ -58,6 +59,10 @@ pub struct Restored {
     pub from: ClusterId,
     /// What the backup has.
     pub backup: Contents,
+    /// The sealed records that the backup's state lists. They are not restored, because supers store none.
+    pub records: RecordSet,
+    /// Where those records begin, if the backup's file has them.
+    pub snapshot_bytes: u64,
     /// What the new cluster has, with the changes that were applied again.
     pub contents: Contents,
     /// The validators of the backup, if no previous data folder showed whether they were removed since.

@@ -9,7 +9,8 @@
 //! [`Store::checkpoint`] stores it with the position of the last applied one.
 //! [`Store::snapshot`] and [`Store::install`] copy a whole store to another replica.
 //!
-//! [`Records`] are the files in which validators and followers store users' records.
+//! [`Records`] are the files in which validators and followers store users' records. [`backup_records`] is their format in a
+//! backup.
 //!
 //! Each has a folder: `state`, `log` and `records`. `disk` has what lies beneath all three.
 //!
@@ -21,6 +22,7 @@
 //! runs on an in-memory backend. There is no cache of decoded rows: the kernel has the state in memory.
 #![forbid(unsafe_code)]
 
+pub mod backup_records;
 mod disk;
 mod error;
 mod inspect;

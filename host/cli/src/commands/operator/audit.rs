@@ -15,6 +15,7 @@ use commands::text::{pluralize, write_note, write_progress};
 use local::files;
 use node::audit::{AuditError, AuditResult, audit};
 use report::{text, to_json};
+use store::backup_records::RecordFile;
 use store::{Backup, Disk, Store, StoreError};
 use supernode::restore::open_backup;
 
@@ -27,7 +28,7 @@ use super::cluster::restore::restore_failure;
 /// signatures of claims, transfers, owners' requests and approvals. It runs on this machine. Without FILE, it first
 /// downloads a backup from the super. The report has the period, the points by origin, the grants, the restores, and the
 /// share of each payout that was derived. Exit code 0 means that there is no difference, and that history does not begin within
-/// the period of the latest payout.
+/// the period of the latest payout. The audit also fails if the sealed records in FILE, or in its folder, are damaged.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward audit lab.backup                      offline, on the file of `pingward cluster backup`
@@ -51,6 +52,7 @@ impl Audit {
         };
         let store = temporary(|path| Store::open(&Disk::file(path), u64::MAX))?.1.map_err(store_failed)?;
         store.restore_backup(&backup).map_err(store_failed)?;
+        let records = self.file.as_deref().map_or(Ok(()), |file| verify_records(file, backup.len()));
         drop(backup);
 
         let engine = crate::commands::author::component::create_engine()?;
@@ -75,7 +77,7 @@ impl Audit {
 
         let (name, verdict) = verdict(&result);
         self.connection.output.print(&to_json(&result, name), |_| text(&result, name))?;
-        verdict
+        verdict.and(records)
     }
 
     async fn download(&self) -> Result<Backup, Failure> {
@@ -87,6 +89,16 @@ impl Audit {
         api.download(&route, &mut |piece| file.write_all(piece).map_err(temporary_failed)).await?;
         Backup::read(file).map_err(store_failed)
     }
+}
+
+/// Checks the checksums of the records in a backup and in the packs beside it.
+fn verify_records(backup: &Path, snapshot_bytes: u64) -> Result<(), Failure> {
+    let files = RecordFile::all_of(backup, snapshot_bytes);
+    files.and_then(|files| files.iter().try_for_each(RecordFile::verify)).map_err(|error| {
+        let hint = "make a new backup; if that file is in a folder `records`, move it away first, so that its records are \
+                    copied again";
+        Failure::new(error.to_string(), hint)
+    })
 }
 
 const COMPARE_HINT: &str = "audit the backup of another super: if it is the same there, the leader was wrong or history \

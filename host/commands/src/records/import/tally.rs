@@ -13,6 +13,7 @@ use serde::Serialize;
 pub(super) enum Omission {
     BeyondLimits,
     IncompleteBatch,
+    NotInBackup,
     Unconfirmed,
     #[serde(untagged)]
     Refused(ImportRefusal),
@@ -23,6 +24,7 @@ impl fmt::Display for Omission {
         match self {
             Self::BeyondLimits => f.write_str("they are beyond the node's records.keep_bytes or records.keep_days"),
             Self::IncompleteBatch => f.write_str("the file lacks other records of the same batch"),
+            Self::NotInBackup => f.write_str("the backup lacks them, or they are damaged"),
             Self::Unconfirmed => f.write_str("the node has not confirmed them"),
             Self::Refused(reason) => reason.fmt(f),
         }
@@ -38,6 +40,9 @@ impl Omission {
             Self::BeyondLimits => "raise those limits and restart the node, or import on another validator",
             Self::IncompleteBatch => {
                 "nodes store whole batches: append an export that has the other records, made without --author"
+            }
+            Self::NotInBackup => {
+                "if the backup is from a folder, put that folder's `records` beside it; otherwise import another backup too"
             }
             Self::Unconfirmed => "run the command again, which is safe",
             Self::Refused(OtherCluster | UnknownSet) => {

@@ -55,7 +55,7 @@ impl CopiesHealth {
     fn alert(&self) -> Option<Alert> {
         let records = |count: &u64| pluralize(count, "sealed record", "sealed records");
         if self.lost > 0 {
-            let hint = "add a validator that has them with `pingward validators add`, or give one an export with `pingward \
+            let hint = "add a validator that has them with `pingward validators add`, or give one a backup with `pingward \
                         record import FILE`; a follower may still have them. If no copy is left, `pingward record \
                         accept-loss --reason TEXT` ends this alert";
             let alert = AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint);

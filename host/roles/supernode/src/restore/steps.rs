@@ -63,6 +63,8 @@ impl Restoration<'_> {
             cluster: cluster.meta.cluster.clone(),
             from: backup.cluster().clone(),
             backup: Contents::of(&base.state),
+            records: base.state.records_to_back_up(),
+            snapshot_bytes: backup.len(),
             contents: Contents::of(&cluster),
             dropped_validators,
             round: cluster.meta.settled,

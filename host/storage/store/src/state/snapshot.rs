@@ -9,6 +9,7 @@
 
 mod load;
 mod pack;
+mod record_state;
 
 use std::fmt::Display;
 use std::fs::File;
@@ -242,12 +243,19 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Reads and checks the whole file.
+    /// The first bytes of every backup.
+    pub const MAGIC: &'static [u8] = MAGIC;
+
+    /// Reads and checks the whole snapshot, but not the [records](crate::backup_records) that may follow it.
     ///
     /// # Errors
     /// [`StoreError::NotASnapshot`]: the file is not a snapshot, is incomplete, or was created by a newer release.
     pub fn read(file: File) -> Result<Self, StoreError> {
-        Self::of_spool(Spool::of_file(file).map_err(not_a_snapshot)?)
+        let spool = Spool::of_file(file).map_err(not_a_snapshot)?;
+        if let Some(len) = record_state::len_before_records(&spool) {
+            spool.end_at(len);
+        }
+        Self::of_spool(spool)
     }
 
     /// The cluster that a file names. Only its head is read, so the file may be damaged.
@@ -292,7 +300,7 @@ impl Backup {
         &self.head.last_applied.membership
     }
 
-    /// Its size in bytes.
+    /// Its size in bytes, without any records.
     pub fn len(&self) -> u64 {
         self.spool.len()
     }
@@ -373,7 +381,7 @@ fn check_digest(spool: &Spool) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn read_head(from: &mut SpoolReader<'_>) -> Result<Head, StoreError> {
+fn read_head(from: &mut dyn Read) -> Result<Head, StoreError> {
     if read_bytes(from, MAGIC.len(), MAGIC.len())? != MAGIC {
         return Err(not_a_snapshot("it does not begin with the magic bytes of a snapshot"));
     }
@@ -398,7 +406,11 @@ type TakeRow<'a> = dyn FnMut(usize, Vec<u8>, Vec<u8>) -> Result<(), StoreError> 
 
 /// Passes every row to `take_row`.
 fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreError> {
-    let from = &mut SpoolReader::new(spool);
+    read_rows(&mut SpoolReader::new(spool), take_row)
+}
+
+/// Reads a snapshot up to its digest.
+fn read_rows(from: &mut dyn Read, take_row: &mut TakeRow<'_>) -> Result<(), StoreError> {
     read_head(from)?;
     loop {
         let table = read_bytes(from, 1, 1)?.first().copied().unwrap_or(END);
@@ -414,13 +426,13 @@ fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreEr
     }
 }
 
-fn read_number(from: &mut SpoolReader<'_>) -> Result<usize, StoreError> {
+fn read_number(from: &mut dyn Read) -> Result<usize, StoreError> {
     let mut bytes = [0; 4];
     from.read_exact(&mut bytes).map_err(not_a_snapshot)?;
     Ok(u32::from_be_bytes(bytes) as usize)
 }
 
-fn read_bytes(from: &mut SpoolReader<'_>, len: usize, max: usize) -> Result<Vec<u8>, StoreError> {
+fn read_bytes(from: &mut dyn Read, len: usize, max: usize) -> Result<Vec<u8>, StoreError> {
     if len > max {
         return Err(not_a_snapshot(format!("a part has {len} bytes, more than {max}")));
     }

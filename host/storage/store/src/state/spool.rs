@@ -91,6 +91,11 @@ impl Spool {
         Ok(Self(Arc::new(Mutex::new(Inner::new(Bytes::File(file), len)))))
     }
 
+    /// Hides the bytes of a file from this offset on.
+    pub(crate) fn end_at(&self, len: u64) {
+        self.0.lock().len = len;
+    }
+
     /// Number of bytes written so far; 0 for a snapshot of this replica's store that was not read yet.
     pub fn len(&self) -> u64 {
         self.0.lock().len
@@ -209,6 +214,11 @@ pub(crate) struct SpoolReader<'a> {
 impl<'a> SpoolReader<'a> {
     pub(crate) const fn new(spool: &'a Spool) -> Self {
         Self { spool, offset: 0, piece: Vec::new(), at: 0 }
+    }
+
+    /// The number of bytes that were returned.
+    pub(crate) fn position(&self) -> u64 {
+        self.offset - (self.piece.len() - self.at) as u64
     }
 }
 

@@ -1,5 +1,7 @@
 //! Restores a cluster from a backup.
 
+mod records;
+
 use std::path::{Path, PathBuf};
 
 use api::text::shell_word;
@@ -15,6 +17,7 @@ use serde_json::{Value, json};
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, RestoreOptions};
 
+use self::records::BackupRecords;
 use super::confirm_restore::{Length, has_used_files, report_text};
 
 /// Create a new cluster from a backup, or from this super's own files
@@ -30,6 +33,8 @@ use super::confirm_restore::{Length, has_used_files, report_text};
 /// If the previous data folder has survived, its validators return, and what followed the backup is applied again or
 /// listed as lost. Named operators, invitations and join tokens are not restored. The cluster closes no payout until an
 /// admin runs `pingward cluster confirm-restore`.
+///
+/// If the validators have lost their records too, `pingward record import FILE` on one of them brings those back.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster restore lab.backup --replace --config super-1/node.toml
@@ -96,6 +101,9 @@ impl Restore {
         if !additions.is_empty() {
             note("the validators of the backup were dropped; after the start, add those that you still trust:");
             additions.iter().for_each(|command| note(&format!("  {command}")));
+            note(
+                "for each one that is lost, run `pingward token create validator`, and `pingward join TOKEN` on its machine",
+            );
         }
 
         let others: Vec<String> = restored.other_supers.iter().map(|other| field(&other.display_name())).collect();
@@ -123,6 +131,9 @@ impl Restore {
         }
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
 
+        let records =
+            self.file.as_deref().map(|file| BackupRecords::find(file, restored.snapshot_bytes, &restored.records));
+
         let validator = |it: &Validator| json!({ "node": it.node.to_string(), "name": it.name, "address": it.address });
         let dropped: Vec<Value> = restored.dropped_validators.iter().map(validator).collect();
         let summary = json!({
@@ -130,15 +141,17 @@ impl Restore {
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
             "other_supers": others, "silent_supers": silent, "dropped_validators": dropped,
             "backup": contents_json(restored.backup), "contents": contents_json(restored.contents),
+            "records": records.as_ref().map(BackupRecords::to_json),
         });
         self.output.print(&summary, |_| {
             format!(
-                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n{}",
+                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n{}{}",
                 restored.from,
                 restored.round.0,
                 restored.cluster,
                 start_command(&self.config),
-                contents_text(restored.backup, restored.contents)
+                contents_text(restored.backup, restored.contents),
+                records.as_ref().map(BackupRecords::text).unwrap_or_default()
             )
         })
     }

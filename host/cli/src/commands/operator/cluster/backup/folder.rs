@@ -1,6 +1,6 @@
 //! A folder with a limited number of backups, named like `000012-20270131T020000Z.backup`. The number gives their
 //! order, so that a wrong clock cannot make a new backup look old. Files with other names are never deleted, nor are
-//! the backups of another cluster.
+//! the backups of another cluster. The backups share their sealed records, which are in [`Packs`].
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -10,6 +10,12 @@ use std::path::{Path, PathBuf};
 use commands::failure::Failure;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
+use kernel::records::record_set::RecordSet;
+use kernel::supers::backup::rotation::replaced;
+use store::backup_records::Summary;
+
+use super::packs::Packs;
+use super::records::pack_failure;
 
 const TIME_AND_SUFFIX: &str = "%Y%m%dT%H%M%SZ.backup";
 
@@ -46,7 +52,7 @@ impl BackupFolder {
             let Ok(name) = entry.file_name().into_string() else { continue };
             if let Some(number) = number_of(&name) {
                 earlier.push((number, entry.path()));
-            } else if is_draft(&name) {
+            } else if drafted_name(&name).and_then(number_of).is_some() {
                 delete(&entry.path())?;
             }
         }
@@ -60,14 +66,46 @@ impl BackupFolder {
         self.path.join(format!("{number:06}-{}", now.strftime(TIME_AND_SUFFIX)))
     }
 
-    /// Call this once the next file is complete, because it is one of those that stay. Returns the files that stay because
-    /// they are not the cluster's own.
-    pub(super) fn delete_oldest(self, is_own: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, Failure> {
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Deletes the backups that the next file replaces, so call this once that file is complete. Returns the files that
+    /// stay because they are not the cluster's own.
+    pub(super) fn rotate(&mut self, has_gap: bool, is_own: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, Failure> {
         let (own, foreign): (Vec<_>, Vec<_>) =
-            self.earlier.into_iter().map(|(_, file)| file).partition(|file| is_own(file));
-        own.iter().rev().skip(self.keep.get() - 1).try_for_each(|file| delete(file))?;
+            self.earlier.iter().map(|(_, file)| file.clone()).partition(|file| is_own(file));
+        let gaps: Vec<bool> = own.iter().map(|file| lacks_records(file)).collect();
+
+        for file in replaced(&gaps, has_gap, self.keep).into_iter().filter_map(|position| own.get(position)) {
+            delete(file)?;
+            self.earlier.retain(|(_, kept)| kept != file);
+        }
         Ok(foreign)
     }
+
+    /// Deletes the records that the new backup lists as `given_up`, and that each kept one lists so too.
+    pub(super) fn delete_records(&self, given_up: RecordSet) -> Result<(), Failure> {
+        let unwanted = self.given_up_by_all(given_up);
+        if unwanted.is_empty() {
+            return Ok(());
+        }
+        Packs::open(&self.path).and_then(|packs| packs.delete(&unwanted)).map_err(pack_failure)
+    }
+
+    fn given_up_by_all(&self, given_up: RecordSet) -> RecordSet {
+        self.earlier.iter().fold(given_up, |all, (_, file)| all.intersection(&summary_of(file).given_up))
+    }
+}
+
+/// Whether a file is a backup with a gap.
+pub(super) fn lacks_records(file: &Path) -> bool {
+    !summary_of(file).gap.is_empty()
+}
+
+/// A file without a readable summary has no gap, and gives nothing up. Neither answer causes a deletion.
+fn summary_of(file: &Path) -> Summary {
+    Summary::read(file).ok().flatten().unwrap_or_default()
 }
 
 fn number_of(name: &str) -> Option<u64> {
@@ -76,11 +114,10 @@ fn number_of(name: &str) -> Option<u64> {
     number.parse().ok()
 }
 
-/// Whether [`local::files::create_draft`] gives this name to the draft of a backup.
-fn is_draft(name: &str) -> bool {
-    name.rsplit_once('.').is_some_and(|(backup, suffix)| {
-        number_of(backup).is_some() && suffix.len() == 16 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit())
-    })
+/// The name of the file for which [`local::files::create_draft`] has made a draft with this name.
+pub(super) fn drafted_name(draft: &str) -> Option<&str> {
+    let (name, suffix) = draft.rsplit_once('.')?;
+    (suffix.len() == 16 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit())).then_some(name)
 }
 
 fn delete(file: &Path) -> Result<(), Failure> {
@@ -109,14 +146,30 @@ mod tests {
         local::files::create_draft(&dir.path().join("000003-20270102T000000Z.backup")).unwrap();
 
         let open = || BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap());
-        let folder = open().unwrap();
+        let mut folder = open().unwrap();
         assert!(open().is_err_and(|failure| failure.message.starts_with("another backup")));
         assert!(dir.path().join(names[0]).exists(), "the download can still fail");
 
         fs::write(folder.next_file(Timestamp::UNIX_EPOCH), "").unwrap();
-        assert!(folder.delete_oldest(|_| true).unwrap().is_empty());
+        assert!(folder.rotate(false, |_| true).unwrap().is_empty());
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);
+    }
+
+    #[test]
+    fn records_stay_until_every_kept_backup_has_given_them_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = |last: u64| RecordSet::of(kernel::Genesis([1; 16]), 1..=last);
+
+        let mut unwanted = Vec::new();
+        for given_up in [0, 3, 5, 5] {
+            let mut folder = BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap()).unwrap();
+            let summary = Summary { given_up: first(given_up), ..Summary::default() };
+            fs::write(folder.next_file(Timestamp::UNIX_EPOCH), summary.to_bytes()).unwrap();
+            folder.rotate(false, |_| true).unwrap();
+            unwanted.push(folder.given_up_by_all(summary.given_up).len());
+        }
+        assert_eq!(unwanted, [0, 0, 3, 5]);
     }
 }

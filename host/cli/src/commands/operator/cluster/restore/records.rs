@@ -1,0 +1,66 @@
+//! Says which records a restored backup has, and how they return.
+
+use std::io;
+use std::path::Path;
+
+use api::text::shell_word;
+use commands::records::saved::ranges::sequences_text;
+use commands::text::{note, pluralize};
+use kernel::records::record_set::RecordSet;
+use serde_json::{Value, json};
+use store::backup_records::RecordFile;
+
+/// The sealed records that the state of a backup lists.
+pub(super) struct BackupRecords {
+    /// Those that its files have.
+    saved: RecordSet,
+    lacking: RecordSet,
+    import_command: String,
+}
+
+impl BackupRecords {
+    /// Warns of the records that the files lack. The cluster is restored already, so nothing here is an error.
+    pub(super) fn find(backup: &Path, snapshot_bytes: u64, due: &RecordSet) -> Self {
+        let stored = stored(backup, snapshot_bytes).unwrap_or_else(|error| {
+            note(&format!("warning: the records of the backup cannot be read: {error}"));
+            RecordSet::default()
+        });
+
+        let lacking = due.clone().without(&stored);
+        if !lacking.is_empty() {
+            note(&format!(
+                "warning: the restore has worked, but the backup lacks {} (sequences {}). If it is from a folder of backups, \
+                 put that folder's `records` beside it before `pingward record import`. Otherwise they return only from a \
+                 validator, an export or another backup",
+                pluralize(&lacking.len(), "sealed record", "sealed records"),
+                sequences_text(&lacking, due)
+            ));
+        }
+
+        // The import runs in a validator's folder.
+        let path = std::path::absolute(backup).unwrap_or_else(|_| backup.into());
+        let import_command = format!("pingward record import {}", shell_word(&path.display().to_string()));
+        Self { saved: due.clone().without(&lacking), lacking, import_command }
+    }
+
+    pub(super) fn text(&self) -> String {
+        if self.saved.is_empty() {
+            return String::new();
+        }
+        format!(
+            "the backup has {}; if the validators have lost theirs, run this on one of them after it has joined:\n  {}\n",
+            pluralize(&self.saved.len(), "sealed record", "sealed records"),
+            self.import_command
+        )
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let command = Some(&self.import_command).filter(|_| !self.saved.is_empty());
+        json!({ "saved": self.saved.len(), "lacking": self.lacking.len(), "import_command": command })
+    }
+}
+
+fn stored(backup: &Path, snapshot_bytes: u64) -> io::Result<RecordSet> {
+    let files = RecordFile::all_of(backup, snapshot_bytes)?;
+    files.iter().try_fold(RecordSet::default(), |all, file| Ok(all.union(&file.stored()?)))
+}

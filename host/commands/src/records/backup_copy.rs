@@ -1,0 +1,167 @@
+//! Copies sealed records from the validators through a super, for `cluster backup`.
+//!
+//! Each batch must have a quorum's signatures by the keys in the backup's own state. A cluster that is restored from that
+//! state therefore accepts it without a keys file.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use api::directory::{Directory, Signers, ValidatorEntry};
+use kernel::records::record_set::RecordSet;
+use kernel::records::sealed_batch::SealedBatch;
+use kernel::records::tenure::ProofScope;
+use tokio::time::{Instant, sleep};
+use wire::records::{MESSAGE_BYTES, read_import};
+
+use crate::client::ApiClient;
+use crate::failure::Failure;
+use crate::text::{field, short};
+
+/// Proxies limit the length of a URL, often to 8 KiB.
+const RANGES_PER_REQUEST: usize = 64;
+/// A page has some megabytes, and then one more batch of any size.
+const MAX_PAGE_BYTES: usize = 2 * MESSAGE_BYTES;
+/// How long a copy waits for missing records. Under traffic, the newest seals have not reached the validators yet.
+const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Stores proven batches. `Break` ends the copy, and says why there is no space for them.
+pub type StoreBatches<'a> = dyn FnMut(&[SealedBatch]) -> Result<ControlFlow<String>, Failure> + 'a;
+
+/// Passes the `wanted` records to `store`, one page at a time. Returns sentences that say why records are left out.
+///
+/// # Errors
+/// Only those of `store`.
+pub async fn copy(
+    api: &ApiClient,
+    directory: &Directory,
+    wanted: RecordSet,
+    store: &mut StoreBatches<'_>,
+) -> Result<Vec<String>, Failure> {
+    let fetch = async |validator: &str, records: &RecordSet| fetch_page(api, validator, records).await;
+    Copier { directory, missing: wanted, causes: BTreeMap::new() }.run(fetch, store).await
+}
+
+async fn fetch_page(api: &ApiClient, validator: &str, records: &RecordSet) -> Result<Vec<SealedBatch>, Failure> {
+    let ranges: Vec<String> =
+        records.ranges().map(|(genesis, range)| format!("{genesis}:{}-{}", range.start(), range.end())).collect();
+    let route = format!("/v1/cluster/backup/records?validator={validator}&records={}", ranges.join(","));
+
+    let mut bytes = Vec::new();
+    let mut append = |piece: &[u8]| {
+        bytes.extend_from_slice(piece);
+        if bytes.len() > MAX_PAGE_BYTES { Err(Failure::plain("the super's answer is too long")) } else { Ok(()) }
+    };
+    api.download(&route, &mut append).await?;
+    read_import(&bytes).map_err(|error| Failure::plain(error.to_string()))
+}
+
+struct Copier<'a> {
+    directory: &'a Directory,
+    missing: RecordSet,
+    /// By validator, why its last turn has left records missing.
+    causes: BTreeMap<String, String>,
+}
+
+impl Copier<'_> {
+    async fn run(
+        mut self,
+        mut fetch: impl AsyncFnMut(&str, &RecordSet) -> Result<Vec<SealedBatch>, Failure>,
+        store: &mut StoreBatches<'_>,
+    ) -> Result<Vec<String>, Failure> {
+        let directory = self.directory;
+        let mut deadline = Instant::now() + ARRIVAL_TIMEOUT;
+
+        while !self.missing.is_empty() {
+            if directory.validators.set.is_empty() {
+                return Ok(vec!["the cluster has no validators".into()]);
+            }
+
+            let is_last_try = Instant::now() >= deadline;
+            let missing_before = self.missing.len();
+            for validator in &directory.validators.set {
+                if let ControlFlow::Break(cause) = self.copy_from(validator, &mut fetch, store).await? {
+                    return Ok(vec![cause]);
+                }
+            }
+
+            if self.missing.len() < missing_before {
+                deadline = Instant::now() + ARRIVAL_TIMEOUT;
+            } else if is_last_try {
+                return Ok(self.causes.into_values().collect());
+            } else {
+                sleep(RETRY_INTERVAL).await;
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Asks one validator for each missing record.
+    async fn copy_from(
+        &mut self,
+        validator: &ValidatorEntry,
+        fetch: &mut impl AsyncFnMut(&str, &RecordSet) -> Result<Vec<SealedBatch>, Failure>,
+        store: &mut StoreBatches<'_>,
+    ) -> Result<ControlFlow<String>, Failure> {
+        self.set_cause(validator, "it does not store them");
+        let mut unanswered = self.missing.clone();
+
+        while !unanswered.is_empty() {
+            let asked: RecordSet = unanswered.ranges().rev().take(RANGES_PER_REQUEST).collect();
+            let page = match fetch(validator.node.as_str(), &asked).await {
+                Ok(page) => page,
+                Err(failure) => {
+                    self.set_cause(validator, &failure.message);
+                    break;
+                }
+            };
+
+            // A wrong batch counts as an answer too, because it would otherwise hide the older ones behind it.
+            let answered = records_of(&page).intersection(&asked);
+            unanswered = unanswered.without(if answered.is_empty() { &asked } else { &answered });
+
+            let proven = self.take_proven(validator, page);
+            if !proven.is_empty()
+                && let ControlFlow::Break(cause) = store(&proven)?
+            {
+                return Ok(ControlFlow::Break(cause));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// The batches of a page that are missing and valid. They then no longer count as missing.
+    fn take_proven(&mut self, validator: &ValidatorEntry, page: Vec<SealedBatch>) -> Vec<SealedBatch> {
+        let mut proven = Vec::new();
+        for mut batch in page {
+            if let Err(why) = prove(&batch, self.directory) {
+                self.set_cause(validator, &format!("its batch {} is invalid: {why}", batch.number()));
+            } else if batch.sequences().any(|sequence| self.missing.contains(batch.genesis(), sequence)) {
+                self.missing.remove(batch.genesis(), batch.sequences());
+                batch.withhold_refused();
+                proven.push(batch);
+            }
+        }
+        proven
+    }
+
+    fn set_cause(&mut self, validator: &ValidatorEntry, cause: &str) {
+        let name = if validator.name.is_empty() { short(&validator.node) } else { validator.name.clone() };
+        self.causes.insert(validator.node.clone(), field(&format!("{name}: {cause}")));
+    }
+}
+
+fn prove(batch: &SealedBatch, directory: &Directory) -> Result<(), String> {
+    let signers = directory.signers_of(&ProofScope::of_batch(&batch.certificate));
+    let Signers { keys, quorum } = signers.map_err(|error| error.to_string())?;
+    batch.check(&keys, quorum).map_err(|error| error.to_string())
+}
+
+/// The records of some batches.
+pub fn records_of(batches: &[SealedBatch]) -> RecordSet {
+    batches.iter().map(|batch| (batch.genesis(), batch.sequences())).collect()
+}
