@@ -11,6 +11,7 @@
 //! for a failed one, and the clients sign on the same cores. That work counts against the result. The records have no
 //! fee; with one, every super would verify them.
 
+mod backup;
 mod client;
 mod network;
 mod quota;
@@ -71,6 +72,9 @@ pub(crate) struct Options {
     /// Compare the signing policy sign-quota with sign-basic, instead of the usual measurements.
     #[arg(long)]
     quota: bool,
+    /// Measure a backup of this many records, and the next one with 1,000 more, instead of the usual measurements.
+    #[arg(long, value_name = "RECORDS", conflicts_with = "quota")]
+    backup: Option<usize>,
     /// Path of the pingward binary to measure. Default: the version that this command was built with.
     #[arg(long)]
     binary: Option<PathBuf>,
@@ -89,6 +93,9 @@ async fn measure(options: &Options) -> Result<bool> {
     let mut network = Network::start(folder.path(), options).await?;
     if options.quota {
         return quota::compare(&network, options).await;
+    }
+    if let Some(records) = options.backup {
+        return backup::measure(&network, options, records, folder.path()).await;
     }
 
     let etcd = Etcd::start().await?;

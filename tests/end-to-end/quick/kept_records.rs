@@ -1,5 +1,6 @@
 //! Sealed records stay, spread and are found while validators come and go.
 
+mod backups;
 mod imports;
 mod private;
 mod sets;

@@ -184,7 +184,7 @@ fn prepare_for(shell: &mut Shell, line: &str) {
     if line.starts_with("pingward cluster confirm-restore --dry-run") {
         until("the restored super", || (shell.run_line(line).0 == 0).then_some(()));
     }
-    if line.starts_with("pingward validators list") {
+    if line.starts_with("pingward validators list") || line == "pingward cluster backup restored.backup" {
         until("all validators to connect", || {
             let list = shell.json("pingward validators list");
             list["validators"].as_array().unwrap().iter().all(|validator| validator["connected"] == true).then_some(())

@@ -160,7 +160,7 @@ impl Supers {
 
     /// Writes a backup of the cluster with the operator's command.
     pub fn backup(&self, at: usize) -> Result<()> {
-        self.operate(at, &["cluster", "backup", BACKUP, "--force"])
+        self.operate(at, &["cluster", "backup", BACKUP, "--force", "--no-records"])
     }
 
     /// Restores the cluster from the backup on a stopped super with an empty data folder, and starts it.

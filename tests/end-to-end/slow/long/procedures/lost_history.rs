@@ -55,7 +55,7 @@ impl Operator {
         match loss {
             Loss::Payout => {
                 self.close_and_export(0);
-                self.operate(&format!("cluster backup {NEWEST_BACKUP} --force"));
+                self.operate(&format!("cluster backup {NEWEST_BACKUP} --force --no-records"));
 
                 let paid = last_round(&self.supers[0].api);
                 for (site, _) in &self.validators {

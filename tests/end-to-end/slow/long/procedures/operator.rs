@@ -93,7 +93,7 @@ impl Operator {
                 self.restart_validator(wiped, delete_data);
             }
             Step::Backup => {
-                self.operate(&format!("cluster backup ../{}.backup", self.backups));
+                self.operate(&format!("cluster backup ../{}.backup --no-records", self.backups));
                 self.backups += 1;
             }
             Step::Export => self.export(),
