@@ -138,6 +138,8 @@ impl State {
             Operation::ImportSets(sets) => self.import_sets(sets, decision, effects),
             Operation::WithdrawSets(sets) => self.withdraw_sets(sets, true, decision, effects),
             Operation::ReinstateSets(sets) => self.withdraw_sets(sets, false, decision, effects),
+            Operation::ReopenSet { set, until_ms } => self.reopen_set(*set, *until_ms, decision, effects),
+            Operation::ReplaceSets(sets) => self.import_and_replace_sets(sets, decision, effects),
             Operation::RetryBatches => self.retry_batches(decision, effects),
         }
     }

@@ -213,6 +213,9 @@ impl Operation {
             Self::WithdrawSets(_) | Self::ReinstateSets(_) => {
                 (Admin, None, Enforced(Feature::Tenures), Allowed, Kept, Nobody, Small)
             }
+            Self::ReopenSet { .. } | Self::ReplaceSets(_) => {
+                (Admin, None, Enforced(Feature::IncarnationEnds), Allowed, Kept, Nobody, Small)
+            }
             Self::StoreGroupChange { .. } => {
                 (Admin, None, Assumed(Feature::IdempotencyKeys), Allowed, Undone, Nobody, Small)
             }

@@ -21,7 +21,8 @@
 //! signatures, and a [`witness`] detects equivocation. A policy can also read [`author_facts`], such as the [`usage`] of a day.
 //! A batch that gets no quorum can have further [`attempts`], as after a [`disagreement`]. Signers also sign their [`times`].
 //!
-//! An ended set counts only for its [`tenure`], and an admin can withdraw it: see [`set_limits`].
+//! An ended set counts only for its [`tenure`], and an admin can withdraw it: see [`set_limits`]. A restore limits
+//! the times that earlier sets can prove ([`incarnation_end`]), and an admin can add lost sets ([`set_import`]).
 //!
 //! Supers count the [`copies`] of the sealed records, and remember the [`past`] ones across restores. [`retention`] says
 //! which records a node keeps, and [`absence`] why a record was not found.
@@ -42,6 +43,7 @@ pub mod disagreement;
 pub mod export;
 pub mod fee;
 pub mod filter;
+pub mod incarnation_end;
 mod lost_batches;
 pub mod order;
 pub mod past;
@@ -51,6 +53,7 @@ pub mod retention;
 pub mod review;
 pub mod seal;
 pub mod sealed_batch;
+pub mod set_import;
 pub mod set_limits;
 pub mod tenure;
 pub mod times;

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::incarnation_end::IncarnationEnd;
 use super::record_set::RecordSet;
 use super::set_limits::{SetLimits, lacks_keys};
 use super::validators::Validators;
@@ -33,31 +34,62 @@ pub struct EarlierSets {
     /// `None` if there are none, as always in a state before [`Feature::Tenures`].
     #[n(2)]
     pub limits: Option<SetLimits>,
+    /// `None` if the incarnation was restored before [`Feature::IncarnationEnds`], and no admin has given it an end.
+    #[n(3)]
+    pub end: Option<IncarnationEnd>,
+    /// The versions whose tenures an admin has lifted; `None` if there are none.
+    #[n(4)]
+    pub reopened: Option<BTreeSet<u64>>,
 }
 
 impl EarlierSets {
     /// Sets without limits.
     pub const fn new(genesis: Genesis, sets: Vec<(u64, Vec<NodeId>)>) -> Self {
-        Self { genesis, sets, limits: None }
+        Self { genesis, sets, limits: None, end: None, reopened: None }
+    }
+
+    /// The keys of a set; `None` if its version is unknown.
+    pub fn keys_of(&self, version: u64) -> Option<&[NodeId]> {
+        let position = self.sets.binary_search_by_key(&version, |(version, _)| *version).ok()?;
+        self.sets.get(position).map(|(_, keys)| keys.as_slice())
+    }
+
+    /// Whether this has a tenure, a decision or an end that would change `known`.
+    pub fn has_new_limits(&self, known: &Self) -> bool {
+        let mut new = self.clone();
+        new.retain_new(known, FeatureLevel::NEWEST);
+        new.has_limits()
+    }
+
+    const fn has_limits(&self) -> bool {
+        self.limits.is_some() || self.end.is_some() || self.reopened.is_some()
     }
 
     const fn is_empty(&self) -> bool {
-        self.sets.is_empty() && self.limits.is_none()
+        self.sets.is_empty() && !self.has_limits()
     }
 
     /// Drops what `known` has already, and limits that fit no set.
-    fn retain_new(&mut self, known: &Self) {
+    fn retain_new(&mut self, known: &Self, level: FeatureLevel) {
         let no_limits = SetLimits::default();
         let known_limits = known.limits.as_ref().unwrap_or(&no_limits);
         let known_keys: BTreeMap<u64, &[NodeId]> =
             known.sets.iter().map(|(version, keys)| (*version, &**keys)).collect();
         self.sets.retain(|(version, keys)| match known_keys.get(version) {
+            // A set that seems to have sealed nothing needs its keys too, because an admin can reopen it.
+            Some(known) if level.has(Feature::IncarnationEnds) => !keys.is_empty() && known.is_empty(),
             Some(known) => !keys.is_empty() && lacks_keys(*version, known, known_limits),
             None => true,
         });
 
-        let Some(limits) = &mut self.limits else { return };
         let versions: BTreeSet<u64> = known.sets.iter().chain(&self.sets).map(|(version, _)| *version).collect();
+        self.end.take_if(|end| versions.is_empty() || !end.replaces(known.end));
+        self.reopened.take_if(|reopened| {
+            reopened.retain(|version| versions.contains(version) && !known.is_reopened(*version));
+            reopened.is_empty()
+        });
+
+        let Some(limits) = &mut self.limits else { return };
         limits.retain_new(known_limits);
         limits.withdrawals.retain(|version, _| versions.contains(version));
         // Only a later set proves that one has ended.
@@ -76,6 +108,8 @@ impl EarlierSets {
         if let Some(limits) = new.limits {
             self.limits.get_or_insert_default().extend(limits);
         }
+        self.end = new.end.or(self.end);
+        new.reopened.into_iter().flatten().for_each(|version| self.reopen(version));
     }
 }
 
@@ -94,7 +128,8 @@ pub struct PastRecords {
     pub given_up: RecordSet,
 }
 
-/// Facts to add: [`Command::AddRecordFacts`](crate::Command::AddRecordFacts). They never replace a known set or tenure.
+/// Facts to add: [`Command::AddRecordFacts`](crate::Command::AddRecordFacts). They replace no known keys, and only an
+/// admin's reopening among them replaces a known tenure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RecordFacts {
     #[n(0)]
@@ -110,7 +145,24 @@ impl RecordFacts {
         if !level.has(Feature::Tenures) {
             self.sets.iter_mut().for_each(|incarnation| incarnation.limits = None);
         }
+        if !level.has(Feature::IncarnationEnds) {
+            for incarnation in &mut self.sets {
+                incarnation.end = None;
+                incarnation.reopened = None;
+            }
+        }
         self
+    }
+
+    /// Gives an end to the incarnation with this genesis.
+    #[must_use]
+    pub(crate) fn with_end(mut self, genesis: Genesis, end: Option<IncarnationEnd>) -> Self {
+        self.sets.iter_mut().filter(|it| it.genesis == genesis).for_each(|incarnation| incarnation.end = end);
+        self
+    }
+
+    pub(super) fn count_keys(&self) -> usize {
+        self.sets.iter().map(|it| count_keys(&it.sets, it.limits.as_ref())).sum()
     }
 }
 
@@ -145,9 +197,28 @@ impl Validators {
         self.earlier.iter().flatten().find(|incarnation| incarnation.genesis == genesis)
     }
 
-    pub(crate) fn add_facts(&mut self, facts: RecordFacts) {
+    pub(super) fn earlier_of_mut(&mut self, genesis: Genesis) -> Option<&mut EarlierSets> {
+        self.earlier.iter_mut().flatten().find(|incarnation| incarnation.genesis == genesis)
+    }
+
+    /// The sets of all earlier incarnations, the latest last.
+    pub fn earlier_sets(&self) -> &[EarlierSets] {
+        self.earlier.as_deref().unwrap_or_default()
+    }
+
+    /// Reduces `new` to what is unknown here. An unknown incarnation has ended with the last restore at the latest.
+    fn retain_new(&self, new: &mut EarlierSets, level: FeatureLevel) {
+        if let Some(known) = self.earlier_of(new.genesis) {
+            return new.retain_new(known, level);
+        }
+
+        new.end = self.restore_end.filter(|end| end.replaces(new.end)).or(new.end);
+        new.retain_new(&EarlierSets::new(new.genesis, Vec::new()), level);
+    }
+
+    pub(crate) fn add_facts(&mut self, facts: RecordFacts, level: FeatureLevel) {
         for mut new in facts.sets {
-            new.retain_new(self.earlier_of(new.genesis).unwrap_or(&EarlierSets::new(new.genesis, Vec::new())));
+            self.retain_new(&mut new, level);
             if new.is_empty() {
                 continue;
             }
@@ -155,7 +226,10 @@ impl Validators {
             let earlier = self.earlier.get_or_insert_default();
             match earlier.iter_mut().find(|known| known.genesis == new.genesis) {
                 Some(known) => known.extend(new),
-                None => earlier.push(new),
+                None => {
+                    new.reopened.take().into_iter().flatten().for_each(|version| new.reopen(version));
+                    earlier.push(new);
+                }
             }
         }
 
@@ -192,7 +266,7 @@ impl State {
         let mut sets = self.validators.earlier.clone().unwrap_or_default();
         let limits =
             if self.has(Feature::Tenures) { self.validators.limits.clone() } else { Some(self.unknown_limits()) };
-        sets.push(EarlierSets { genesis: self.meta.cluster.genesis, sets: self.validators.sets.clone(), limits });
+        sets.push(EarlierSets { limits, ..EarlierSets::new(self.meta.cluster.genesis, self.validators.sets.clone()) });
 
         let mut past = self.validators.past.clone().unwrap_or_default();
         past.supers.extend(self.meta.seats.iter().map(|row| row.holder.node));
@@ -213,7 +287,7 @@ impl State {
         let current = self.meta.cluster.genesis;
         let validators = &self.validators;
         for new in &mut facts.sets {
-            new.retain_new(validators.earlier_of(new.genesis).unwrap_or(&EarlierSets::new(new.genesis, Vec::new())));
+            validators.retain_new(new, self.meta.level);
         }
         facts.sets.retain(|new| new.genesis != current && !new.is_empty());
 
@@ -229,10 +303,20 @@ impl State {
     }
 
     pub(crate) fn add_record_facts(&mut self, facts: &RecordFacts, effects: &mut Effects) -> Result<Reply, Rejection> {
+        self.add_record_facts_by(facts, None, effects)
+    }
+
+    /// `admin` is the author for the change log; `None` names the cluster.
+    pub(super) fn add_record_facts_by(
+        &mut self,
+        facts: &RecordFacts,
+        admin: Option<Decision<'_>>,
+        effects: &mut Effects,
+    ) -> Result<Reply, Rejection> {
         self.require(Feature::KeptRecords)?;
         let Some(facts) = self.new_record_facts(facts.clone()) else { return Ok(Reply::Done) };
 
-        let keys = facts.sets.iter().map(|it| count_keys(&it.sets, it.limits.as_ref())).sum();
+        let keys = facts.count_keys();
         if keys > 0 {
             self.validators.check_keys(keys)?;
         }
@@ -245,8 +329,8 @@ impl State {
         // Validators with limits give up records all the time, which is no change of their set.
         let only_gives_up = facts.past.supers.is_empty() && facts.past.sealed.is_empty();
         let changes_sets = !facts.sets.is_empty();
-        facts.sets.iter().for_each(|new| self.log_learned_withdrawals(new, effects));
-        self.validators.add_facts(facts);
+        facts.sets.iter().for_each(|new| self.log_learned_decisions(new, admin, effects));
+        self.validators.add_facts(facts, self.meta.level);
         if changes_sets {
             self.publish_keys(effects);
         } else if only_gives_up {
@@ -255,31 +339,6 @@ impl State {
             self.store_validators(effects);
         }
         Ok(Reply::Done)
-    }
-
-    /// An admin vouches for sets that no known super has signed. A set can make any record valid, so the change log
-    /// names that admin. Known sets get no tenure from it, because a wrong one would void real proofs for ever.
-    pub(crate) fn import_sets(
-        &mut self,
-        sets: &[EarlierSets],
-        decision: Decision<'_>,
-        effects: &mut Effects,
-    ) -> Result<Reply, Rejection> {
-        let mut sets = sets.to_vec();
-        for new in &mut sets {
-            if let Some((limits, known)) = new.limits.as_mut().zip(self.validators.earlier_of(new.genesis)) {
-                known.sets.iter().for_each(|(version, _)| _ = limits.tenures.remove(version));
-            }
-        }
-
-        let Some(facts) = self.new_record_facts(RecordFacts { sets, ..RecordFacts::default() }) else {
-            return Ok(Reply::Changed { count: 0 });
-        };
-        self.add_record_facts(&facts, effects)?;
-
-        let count: u64 = facts.sets.iter().map(|incarnation| incarnation.sets.len() as u64).sum();
-        decision.log_change(ChangeSubject::ImportedSets, String::new(), count.to_string(), effects);
-        Ok(Reply::Changed { count })
     }
 
     /// An admin accepts that no validator has these records.

@@ -1,16 +1,19 @@
 //! What limits the trust in earlier sets of validators: their [`tenure`](super::tenure), and an admin's withdrawal.
 //!
 //! The present set's tenure grows with each seal, so it is in [`Meta`](crate::Meta). It moves here when the set ends.
-//! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*.
+//! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*, up to the
+//! [end of its incarnation](super::incarnation_end).
 
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use minicbor::{Decode, Encode};
 
 use super::certificate::Certificate;
+use super::incarnation_end::end_text;
 use super::order::Batch;
 use super::past::EarlierSets;
 use super::record_set::RecordSet;
@@ -25,6 +28,12 @@ pub struct SetId {
     pub genesis: Genesis,
     #[n(1)]
     pub version: u64,
+}
+
+impl fmt::Display for SetId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.genesis, self.version)
+    }
 }
 
 /// An admin's latest decision about a set.
@@ -210,14 +219,31 @@ impl State {
     }
 
     /// Logs the decisions that a saved directory brings back after a restore, which may have lost their first lines.
-    pub(super) fn log_learned_withdrawals(&self, new: &EarlierSets, effects: &mut Effects) {
-        let known = self.validators.earlier_of(new.genesis).and_then(|known| known.limits.as_ref());
+    pub(super) fn log_learned_decisions(&self, new: &EarlierSets, admin: Option<Decision<'_>>, effects: &mut Effects) {
+        let genesis = new.genesis;
+        let known = self.validators.earlier_of(genesis);
+
+        let mut changes = Vec::new();
         for (&version, &Withdrawal { is_withdrawn, .. }) in new.limits.iter().flat_map(|limits| &limits.withdrawals) {
-            if known.is_some_and(|known| known.withdrawn_ms(version).is_some()) != is_withdrawn {
-                let subject =
-                    ChangeSubject::SetWithdrawal { set: SetId { genesis: new.genesis, version }, is_withdrawn };
-                let change = ChangeLogEntry::new(subject, String::new(), String::new());
-                effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
+            if known.is_some_and(|known| known.is_withdrawn(version)) != is_withdrawn {
+                let subject = ChangeSubject::SetWithdrawal { set: SetId { genesis, version }, is_withdrawn };
+                changes.push((subject, String::new(), String::new()));
+            }
+        }
+        for &version in new.reopened.iter().flatten() {
+            changes.push((ChangeSubject::SetReopened(SetId { genesis, version }), String::new(), String::new()));
+        }
+        if let Some(known) = known.filter(|_| new.end.is_some()) {
+            changes.push((ChangeSubject::IncarnationEnd(genesis), end_text(known.end), end_text(new.end)));
+        }
+
+        for (subject, from, to) in changes {
+            match admin {
+                Some(decision) => decision.log_change(subject, from, to, effects),
+                None => {
+                    let change = ChangeLogEntry::new(subject, from, to);
+                    effects.add_change(ChangeLogEntry { now_ms: self.meta.stamp_ms, ..change });
+                }
             }
         }
     }

@@ -156,6 +156,8 @@ fn check_span(allowed: Option<Span>, claimed: Option<Span>, excess: Excess) -> R
 pub struct ProofScope<'a> {
     pub cluster: &'a ClusterId,
     pub set_version: u64,
+    /// The signed `ordered_ms` or the statement's time, ms since 1970; `None` for a certificate without times.
+    pub time_ms: Option<u64>,
     /// The tenure of a set that has sealed only this proof.
     extent: Tenure,
 }
@@ -165,21 +167,26 @@ impl<'a> ProofScope<'a> {
         let signed = &certificate.attestation;
         let last = signed.first_sequence.saturating_add(u64::from(signed.count).saturating_sub(1));
 
-        let ordered = certificate.times.iter().map(|times| times.ordered_ms);
+        let time_ms = certificate.times.as_ref().map(|times| times.ordered_ms);
         let seen = certificate.times.iter().flat_map(|times| &times.signers).map(|time| time.seen_ms);
         let extent = Tenure {
             records: Some(Span { first: signed.first_sequence, last }),
             batches: Some(Span::of(signed.batch)),
-            times_ms: ordered.chain(seen).map(Span::of).reduce(Span::join),
+            times_ms: time_ms.into_iter().chain(seen).map(Span::of).reduce(Span::join),
             ..Tenure::default()
         };
-        Self { cluster: &signed.cluster, set_version: signed.set_version, extent }
+        Self { cluster: &signed.cluster, set_version: signed.set_version, time_ms, extent }
     }
 
     pub fn of_statement(statement: &'a Statement) -> Self {
         let rounds = Some(Span::of(statement.round.0));
         let times_ms = Some(Span::of(statement.time_ms));
         let extent = Tenure { rounds, times_ms, ..Tenure::default() };
-        Self { cluster: &statement.cluster, set_version: statement.set_version, extent }
+        Self {
+            cluster: &statement.cluster,
+            set_version: statement.set_version,
+            time_ms: Some(statement.time_ms),
+            extent,
+        }
     }
 }

@@ -4,6 +4,7 @@ mod attempts;
 mod author_facts;
 mod copies;
 mod disagreement;
+mod incarnation_ends;
 mod lost_batches;
 mod order;
 mod past;

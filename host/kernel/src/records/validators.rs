@@ -10,15 +10,17 @@ use core::fmt;
 use minicbor::{Decode, Encode};
 
 use super::certificate::Attestation;
+use super::incarnation_end::IncarnationEnd;
 use super::past::{EarlierSets, PastRecords};
 use super::set_limits::SetLimits;
 use crate::base::envelope::{ATTESTATION_TYPE, verify};
 use crate::base::limits::{FORMER_VALIDATORS, REASON_BYTES, VALIDATOR_SETS, VALIDATORS};
 use crate::operator::operate::Decision;
 use crate::policies::interface::Slot;
+use crate::supers::permits::TrustedRole;
 use crate::{
-    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, PolicyEventKind, Rejection, Reply,
-    RowWrite, Signature, State, is_name,
+    ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, NodeId, Operation, PolicyEventKind,
+    Rejection, Reply, RowWrite, Signature, State, is_name,
 };
 
 /// A validator in the set.
@@ -69,6 +71,9 @@ pub struct Validators {
     /// The tenures and withdrawals of `sets`.
     #[n(6)]
     pub limits: Option<SetLimits>,
+    /// The end that the last restore has given. An incarnation whose sets the cluster learns later gets it too.
+    #[n(7)]
+    pub restore_end: Option<IncarnationEnd>,
 }
 
 impl Validators {
@@ -194,6 +199,17 @@ impl State {
         let n = self.validators.set.len();
         let wanted = usize::try_from(self.meta.settings.quorum).unwrap_or(n);
         wanted.clamp(least_quorum(n).min(n), n)
+    }
+
+    /// Whether an operation can end the present set.
+    pub fn may_end_set(&self, operation: &Operation) -> bool {
+        if let Operation::AddValidator(validator) = operation {
+            return self.validators.get(&validator.node).is_none();
+        }
+        if let Operation::UsePermit { applicant, .. } = operation {
+            return applicant.role == TrustedRole::Validator && self.validators.get(&applicant.node).is_none();
+        }
+        matches!(operation, Operation::RemoveValidator(_))
     }
 
     /// Ends the present version of the set, and starts one with the validators as they are now.

@@ -19,6 +19,7 @@ use minicbor::{Decode, Encode};
 
 use crate::base::limits::ANCESTORS;
 use crate::members::{Absence, QueueState};
+use crate::records::incarnation_end::IncarnationEnd;
 use crate::records::validators::Validators;
 use crate::round::{Presence, SeatRow};
 use crate::{
@@ -184,7 +185,10 @@ impl State {
         // Signatures name the genesis of the original cluster. The batches and the set are therefore dropped.
         self.forget_records(effects);
         if restore.level.has(Feature::KeptRecords) {
-            self.validators.add_facts(record_facts.for_level(self.meta.level));
+            let end = IncarnationEnd::of_restore(restore.now_ms.max(backup_ms));
+            let end = if restore.level.has(Feature::IncarnationEnds) { Some(end) } else { None };
+            self.validators.add_facts(record_facts.with_end(before, end).for_level(self.meta.level), self.meta.level);
+            self.validators.restore_end = end;
         } else {
             self.validators.earlier = earlier_sets;
         }
@@ -451,7 +455,10 @@ mod tests {
         world.check_consistency();
         let validators = &world.state.validators;
         assert_eq!((validators.version, validators.set.len()), (0, 0), "validators must be added again");
-        assert_eq!(validators.earlier, Some(vec![EarlierSets::new(first, sets)]));
+        assert_eq!(
+            validators.earlier_sets(),
+            [EarlierSets { end: validators.restore_end, ..EarlierSets::new(first, sets) }]
+        );
     }
 
     #[test]

@@ -315,6 +315,11 @@ fn operations() -> Vec<Kind> {
             n.decide(Operation::WithdrawSets(sets.clone()))?;
             Operation::ReinstateSets(sets)
         },
+        ReopenSet: Few => Operation::ReopenSet { set: earlier_set(n)?, until_ms: Some(u64::from(n.turn)) },
+        ReplaceSets: Few => {
+            let sets = vec![(earlier_set(n)?.version, vec![n.follower()])];
+            Operation::ReplaceSets(vec![EarlierSets::new(EARLIER, sets)])
+        },
     })
 }
 

@@ -290,6 +290,18 @@ pub enum Operation {
     /// Undoes [`Operation::WithdrawSets`].
     #[n(147)]
     ReinstateSets(#[n(0)] Vec<SetId>),
+    /// Lifts the tenure of a set of an earlier incarnation.
+    #[n(148)]
+    ReopenSet {
+        #[n(0)]
+        set: SetId,
+        /// The new end of that incarnation, ms since 1970; `None` keeps its end.
+        #[n(1)]
+        until_ms: Option<u64>,
+    },
+    /// The same as [`Operation::ImportSets`], but its keys replace other keys of a known set.
+    #[n(149)]
+    ReplaceSets(#[n(0)] Vec<EarlierSets>),
     /// The same as [`Operation::Compensate`], unless a compensation with this key was paid already. From feature level
     /// 1 on.
     #[n(18)]

@@ -11,7 +11,7 @@ use crate::policies::EMERGENCY;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::interface::Slot;
 use crate::records::set_limits::SetId;
-use crate::{AuthMethod, Digest, LogIndex, NodeId, RoundId};
+use crate::{AuthMethod, Digest, Genesis, LogIndex, NodeId, RoundId};
 
 mod untyped;
 
@@ -199,6 +199,15 @@ pub enum ChangeSubject {
         #[n(1)]
         is_withdrawn: bool,
     },
+    /// An admin lifted the tenure of a set of validators.
+    #[n(147)]
+    SetReopened(#[n(0)] SetId),
+    /// An earlier incarnation got another end. The values are the two times.
+    #[n(148)]
+    IncarnationEnd(#[n(0)] Genesis),
+    /// An admin's import replaced the keys of a set of validators. The values are both lists.
+    #[n(149)]
+    SetKeys(#[n(0)] SetId),
     /// A super proposed a forged command of this kind.
     #[n(27)]
     Forgery(#[n(0)] String, #[n(1)] NodeId),
@@ -309,7 +318,9 @@ impl fmt::Display for ChangeSubject {
             Self::BatchesRetried(count) => write!(f, "records of all unsealed batches ({count})"),
             Self::RecordLoss => f.write_str("lost records"),
             Self::ImportedSets => f.write_str("imported sets of validators"),
-            Self::SetWithdrawal { set, .. } => write!(f, "set {}:{} of validators", set.genesis, set.version),
+            Self::SetWithdrawal { set, .. } | Self::SetReopened(set) => write!(f, "set {set} of validators"),
+            Self::IncarnationEnd(genesis) => write!(f, "end of the incarnation {genesis}"),
+            Self::SetKeys(set) => write!(f, "keys of the set {set} of validators"),
             Self::Forgery(kind, via) => write!(f, "forged {kind} from super {via}"),
             Self::TimeSet | Self::TimeConfirmed => f.write_str("cluster time"),
             Self::FeatureLevel => f.write_str("feature level"),

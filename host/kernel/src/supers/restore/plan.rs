@@ -27,6 +27,7 @@ use crate::points::address::PayoutAddress;
 use crate::points::compensate::PaidLine;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
+use crate::records::incarnation_end::IncarnationEnd;
 use crate::{Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
 
 /// Lost changes in one step.
@@ -528,7 +529,10 @@ fn removals(now: &State, later: &State) -> Vec<Recovery> {
 
 /// The records stay on the nodes that store them, but only these sets prove them.
 fn signers(now: &State, later: &State) -> Vec<Recovery> {
-    now.new_record_facts(later.record_facts()).map(Recovery::Records).into_iter().collect()
+    // This end applies if the later state's time is ahead of the backup's, and of the clock.
+    let end = IncarnationEnd::of_restore(later.meta.stamp_ms);
+    let facts = later.record_facts().with_end(later.meta.cluster.genesis, Some(end));
+    now.new_record_facts(facts).map(Recovery::Records).into_iter().collect()
 }
 
 /// After a fork, either side may have removed a validator for a reason, so only those of both sides return.

@@ -32,6 +32,7 @@ use crate::points::payout::{Payout, PayoutRow, rows_digest};
 use crate::policies::approval::Approvers;
 use crate::records::past::RecordFacts;
 use crate::records::sealed_batch::SealedBatch;
+use crate::records::set_limits::SetId;
 use crate::records::validators::Validator;
 use crate::{
     ChangeSubject, ClusterEvent, Effects, Feature, Join, LedgerLine, LineKind, NodeId, Points, Rejection, Reply,
@@ -136,6 +137,9 @@ pub enum Recovery {
     /// All windows that operators have declared for a member.
     #[n(34)]
     OperatorMaintenance(#[n(0)] NodeId, #[n(1)] Vec<OperatorWindow>),
+    /// These sets get no tenure, because the changes that ended them may never have been committed.
+    #[n(35)]
+    OpenSets(#[n(0)] Vec<SetId>),
 }
 
 /// The claims of a member since the backup, as one.
@@ -215,6 +219,7 @@ impl State {
             Recovery::Corrections(corrections) => self.attach(Attachment::Corrections(corrections.clone()), effects),
             Recovery::Seals(seals) => self.attach(Attachment::Seals(seals.clone()), effects),
             Recovery::Records(facts) => return self.add_record_facts(facts, effects).is_ok(),
+            Recovery::OpenSets(sets) => self.leave_sets_open(sets, effects),
             Recovery::Validators(set) => return self.start_validators(set, decision, effects).is_ok(),
             Recovery::Super(holder) => {
                 self.await_super(holder);

@@ -36,6 +36,7 @@ impl Recovery {
             | Self::UnknownLines(_)
             | Self::MemoryLayouts(_)
             | Self::MemoryBlock(_)
+            | Self::OpenSets(_)
             | Self::Seals(_) => {
                 return None;
             }

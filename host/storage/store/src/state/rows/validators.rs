@@ -48,6 +48,7 @@ mod tests {
             earlier: None,
             past: None,
             limits: None,
+            restore_end: None,
         };
         check::round_trip(any, |row| encode(TABLE, row), |bytes| decode(TABLE, 0, bytes), "cc856c7eab8d2595");
     }
