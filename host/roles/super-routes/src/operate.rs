@@ -32,6 +32,8 @@ pub async fn propose_operation(
         require_members(app, by.key, by.members.clone()).await?;
     }
 
+    app.part.hub.wait_before(&operation).await?;
+
     let group = &app.part.group;
     let tag = by.if_match.tag_for(app, &operation).await?;
     let is_about_policies = operation.is_about_policies();

@@ -28,6 +28,7 @@ use wire::pb;
 use crate::SuperPart;
 use crate::checks::trial::Trials;
 use crate::group::{Group, SuperConnector};
+use crate::records::hub::Hub;
 use crate::{incident, outages};
 
 /// Any key can ask for a call back, so their number at a time is limited.
@@ -67,6 +68,7 @@ impl ListedNodes {
 /// Implements the gRPC service.
 pub struct SetupService {
     group: Group,
+    hub: Hub,
     connector: SuperConnector,
     listed: ListedNodes,
     calls_back: Semaphore,
@@ -80,6 +82,7 @@ pub struct SetupService {
 pub fn server(part: &SuperPart, connector: SuperConnector, trials: Trials) -> SetupServer {
     SetupServer::new(SetupService {
         group: part.group.clone(),
+        hub: part.hub.clone(),
         connector,
         listed: part.listed.clone(),
         calls_back: Semaphore::new(CALLS_BACK),
@@ -282,6 +285,7 @@ impl SetupService {
         }
 
         if let Some(operate) = consent {
+            self.hub.wait_before(&operate.operation).await.map_err(unavailable)?;
             self.group.propose(Command::Operate(operate)).await.map_err(unavailable)?.map_err(refused)?;
         }
         if *role == TrustedRole::Super {

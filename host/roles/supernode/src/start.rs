@@ -198,7 +198,7 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let warning = early_warnings::run(group, store, part.policies.clone(), events.clone(), warnings, tasks.draining());
     tasks.spawn("early warnings", warning);
 
-    let watching = part.audit_reports.clone().watch_start(part.group.clone());
+    let watching = part.audit_reports.clone().watch_start(part.group.clone(), part.hub.clone());
     tasks.spawn_connection("the start of the group", run_until(tasks.draining(), watching));
 
     let files = part.alerts.resume(folder);

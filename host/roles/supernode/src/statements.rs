@@ -16,12 +16,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 use wire::statements::AuditReport;
 
 use crate::group::Group;
+use crate::records::hub::Hub;
 
 mod pages;
 pub mod service;
 
 /// A running validator reports within this time after a super's group has begun to work, because it tries to connect every ten seconds.
-const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(15);
+pub(crate) const FIRST_REPORT_WITHIN: Duration = Duration::from_secs(15);
 
 /// The last report of each validator to this super, with the term in which it arrived. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -50,11 +51,12 @@ impl AuditReports {
     }
 
     /// Ends when the group works for the first time, which begins the time in which validators can report.
-    pub(crate) async fn watch_start(self, group: Group) {
+    pub(crate) async fn watch_start(self, group: Group, hub: Hub) {
         while group.linearizable().await.is_err() {
             sleep(Duration::from_secs(1)).await;
         }
         self.started();
+        hub.note_working_group();
     }
 
     fn started(&self) -> Instant {

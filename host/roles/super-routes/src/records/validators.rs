@@ -283,6 +283,7 @@ pub async fn evidence(
 
     // Invalid evidence is rejected before it reaches the log.
     evidence.check().map_err(|why| Problem::new(Code::Unsigned, why.to_string()))?;
+    app.part.hub.wait_for_first_hellos().await?;
     let reply = group.propose(Command::Evidence(Box::new(evidence))).await??;
     let Reply::Changed { count } = reply else { return Err(unexpected_reply(&reply)) };
     Ok(ChangeResponse(StatusCode::OK, Changed::new(count)))

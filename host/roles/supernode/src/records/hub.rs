@@ -7,6 +7,7 @@
 //! to the next leader.
 
 mod disk;
+mod first_hellos;
 mod lost_history;
 mod storage;
 mod stream;
@@ -19,6 +20,7 @@ use std::time::{Duration, Instant};
 use api::directory::same_cluster;
 use api::view::LOST_HISTORY_HINT;
 pub(crate) use disk::DiskReport;
+use first_hellos::FirstHellos;
 use kernel::policies::interface::Slot;
 use kernel::records::attempts::{LostAttempts, RenewAttempt};
 use kernel::records::collector::{Attached, CollectorStep, Collectors};
@@ -72,6 +74,7 @@ struct Inner {
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
     /// When each validator's last message arrived. It stays when the stream ends.
     last_messages: Mutex<BTreeMap<NodeId, Instant>>,
+    first_hellos: FirstHellos,
     replacements: Mutex<Replacements>,
     other_cluster: OtherCluster,
     bulletins: Bulletins,
@@ -110,6 +113,7 @@ impl Hub {
             unsealed: Mutex::default(),
             storage: Mutex::default(),
             last_messages: Mutex::default(),
+            first_hellos: FirstHellos::default(),
             replacements: Mutex::default(),
             other_cluster: OtherCluster::default(),
             bulletins: Bulletins::new(node),
@@ -247,6 +251,7 @@ impl Hub {
         };
 
         self.inner.last_messages.lock().insert(node, Instant::now());
+        self.inner.first_hellos.add(node);
         self.begin_reports(node, hello);
         let replaced = self.attached().insert(node, stream);
         if replaced.is_some() && self.inner.replacements.lock().note(node, Instant::now()) {
@@ -339,6 +344,10 @@ impl Hub {
         let validator = evidence.validator;
         if group.read(|state| state.validators.get(&validator).is_none()) {
             return;
+        }
+
+        if let Err(error) = self.wait_for_first_hellos().await {
+            return tracing::debug!(%validator, %by, %error, "cannot write evidence to the log");
         }
 
         let evidence = Evidence { now_ms: group.now_ms(), ..evidence };

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use config::PeerAddress;
+use kernel::records::set_limits::SetId;
 use kernel::supers::restore::plan::SurvivingFiles;
 use kernel::{Entry, State};
 use local::files::{LOG_FILE, STATE_FILE};
@@ -24,6 +25,13 @@ pub enum Previous<'a> {
     None,
 }
 
+/// What a data folder has beyond the backup.
+pub(super) struct FolderContents<T> {
+    pub(super) contents: T,
+    /// See [`StoppedSuper::open_sets`].
+    pub(super) open_sets: Vec<SetId>,
+}
+
 /// The stored state of a data folder, as a backup. The rest of its log follows with [`read_previous`].
 pub(super) fn own_backup(data_dir: &Path) -> Result<Backup, RestoreError> {
     let file = data_dir.join(STATE_FILE);
@@ -37,9 +45,10 @@ pub(super) fn own_backup(data_dir: &Path) -> Result<Backup, RestoreError> {
 }
 
 /// The commands of a data folder that [`own_backup`] lacks.
-pub(super) fn own_log(data_dir: &Path, warnings: &mut Vec<String>) -> Result<Vec<Entry>, RestoreError> {
+pub(super) fn own_log(data_dir: &Path, warnings: &mut Vec<String>) -> Result<FolderContents<Vec<Entry>>, RestoreError> {
     let failed = |why| RestoreError::OwnState { file: data_dir.join(STATE_FILE), why };
-    Ok(read_files(data_dir, warnings).map_err(failed)?.logged)
+    let files = read_files(data_dir, warnings).map_err(failed)?;
+    Ok(FolderContents { contents: files.logged, open_sets: files.open_sets })
 }
 
 /// The supers in all data folders, also in those from which nothing is recovered.
@@ -60,7 +69,7 @@ pub(super) fn read_previous(
     previous: Previous<'_>,
     data_dir: &Path,
     warnings: &mut Vec<String>,
-) -> Result<Option<SurvivingFiles>, RestoreError> {
+) -> Result<Option<FolderContents<SurvivingFiles>>, RestoreError> {
     match previous {
         Previous::None => {
             let mut rejected = Vec::new();
@@ -92,7 +101,7 @@ pub(super) fn read_previous(
                 }
                 match read_folder(backup, &folder, warnings) {
                     // `check_payouts_are_kept` names the payouts, and the operator decides whether to merge them.
-                    Ok(surviving) if surviving.state.has_paid_beside(backup) => {}
+                    Ok(surviving) if surviving.contents.state.has_paid_beside(backup) => {}
                     Ok(surviving) => return Ok(Some(surviving)),
                     Err(why) => warnings.push(format!("{} was not used: {why}", folder.display())),
                 }
@@ -160,7 +169,11 @@ fn read_files(folder: &Path, warnings: &mut Vec<String>) -> Result<StoppedSuper,
 }
 
 /// The error says why the folder cannot be used.
-fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Result<SurvivingFiles, String> {
+fn read_folder(
+    backup: &State,
+    folder: &Path,
+    warnings: &mut Vec<String>,
+) -> Result<FolderContents<SurvivingFiles>, String> {
     let later = read_files(folder, warnings)?;
     if !later.state.complements(backup) {
         return Err(format!("its state of {} is not a later one than the backup's", later.state.meta.cluster));
@@ -170,5 +183,5 @@ fn read_folder(backup: &State, folder: &Path, warnings: &mut Vec<String>) -> Res
     for payout in later.state.payouts_outside(&backup.payout_fingerprints()) {
         payout_rows.insert(payout.number, later.payout_rows(payout).map_err(|error| error.to_string())?);
     }
-    Ok(SurvivingFiles { state: later.state.clone(), payout_rows })
+    Ok(FolderContents { contents: SurvivingFiles { state: later.state, payout_rows }, open_sets: later.open_sets })
 }

@@ -5,14 +5,16 @@ use std::path::PathBuf;
 use api::view::RestoreStatus;
 use config::Config;
 use kernel::points::payout::Payout;
+use kernel::records::set_limits::SetId;
 use kernel::supers::restore::contents::Contents;
 use kernel::supers::restore::plan::SurvivingFiles;
-use kernel::{AuthMethod, Command, Entry, FeatureLevel, Genesis, LogIndex, Operate, Restore, State, Super};
+use kernel::supers::restore::recovery::Recovery;
+use kernel::{AuthMethod, Command, Entry, FeatureLevel, Genesis, LogIndex, Operate, Operation, Restore, State, Super};
 use local::files::STATE_FILE;
 use store::Backup;
 
 use super::draft::{Draft, DraftFiles};
-use super::previous::{check_payouts_are_kept, own_log, read_previous};
+use super::previous::{FolderContents, check_payouts_are_kept, own_log, read_previous};
 use super::{Previous, RestoreError, RestoreOptions, Restored, old_folders};
 
 /// A restore that has passed its checks.
@@ -40,16 +42,18 @@ impl Restoration<'_> {
         let config = self.config;
 
         // 1. The old cluster goes into a draft, which deletes itself if a later step fails.
-        let logged = self.read_own_log()?;
+        let FolderContents { contents: logged, mut open_sets } = self.read_own_log()?;
         let draft = Draft::create(config)?;
         let base = self.copy_backup(&draft, backup, &logged)?;
 
         // 2. Only surviving files show what followed the backup, such as the removal of a validator.
         let surviving = read_previous(&base.state, self.options.previous, &config.data_dir, &mut self.warnings)?;
+        open_sets.extend(surviving.iter().flat_map(|folder| &folder.open_sets));
+        let surviving = surviving.map(|folder| folder.contents);
         let dropped_validators = if surviving.is_none() { base.state.validators.set.clone() } else { Vec::new() };
 
         // 3. Commands start the new incarnation and recover the later changes, so an audit derives the same state.
-        let (cluster, other_supers) = self.write_incarnation(&draft, &base, surviving)?;
+        let (cluster, other_supers) = self.write_incarnation(&draft, &base, surviving, open_sets)?;
 
         // 4. The old folders change only once the draft is complete, and has their payouts.
         check_payouts_are_kept(&cluster, self.options.previous, &config.data_dir)?;
@@ -79,10 +83,10 @@ impl Restoration<'_> {
     }
 
     /// The commands that follow this super's own state, if no other step reads them as a part of the previous folder.
-    fn read_own_log(&mut self) -> Result<Vec<Entry>, RestoreError> {
+    fn read_own_log(&mut self) -> Result<FolderContents<Vec<Entry>>, RestoreError> {
         match (self.options.backup, self.options.previous) {
             (None, Previous::Folder(_)) => own_log(&self.config.data_dir, &mut self.warnings),
-            _ => Ok(Vec::new()),
+            _ => Ok(FolderContents { contents: Vec::new(), open_sets: Vec::new() }),
         }
     }
 
@@ -111,6 +115,7 @@ impl Restoration<'_> {
         draft: &Draft,
         base: &Base,
         surviving: Option<SurvivingFiles>,
+        open_sets: Vec<SetId>,
     ) -> Result<(State, Vec<Super>), RestoreError> {
         let mut cluster = base.state.clone();
         let mut writer = draft.writer(self.config, base.last_index);
@@ -124,13 +129,20 @@ impl Restoration<'_> {
             rows.map_err(|source| RestoreError::Read { file: self.backup_file(), source })
         };
         cluster.recover_from(&base.state, surviving, self.options.keeps_supers, rows_of, |cluster, operation| {
-            let reason = "applied again after a restore".into();
-            let operate = Operate { by: AuthMethod::Socket, reason, now_ms: self.now_ms, operation, author: None };
-            writer.apply(cluster, Command::Operate(operate))
+            writer.apply(cluster, self.recovery_command(operation))
         })?;
+        if !open_sets.is_empty() {
+            let operation = Operation::Recover(Box::new(Recovery::OpenSets(open_sets)));
+            writer.apply(&mut cluster, self.recovery_command(operation))?;
+        }
 
         writer.commit()?;
         Ok((cluster, other_supers))
+    }
+
+    fn recovery_command(&self, operation: Operation) -> Command {
+        let reason = "applied again after a restore".into();
+        Command::Operate(Operate { by: AuthMethod::Socket, reason, now_ms: self.now_ms, operation, author: None })
     }
 
     fn restore_command(&self) -> Result<Command, RestoreError> {

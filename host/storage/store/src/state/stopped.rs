@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kernel::points::payout::{Payout, PayoutRow};
+use kernel::records::set_limits::SetId;
 use kernel::supers::restore::branches::LogEnd;
 use kernel::supers::restore::missed::Missed;
 use kernel::{Command, Entry, LogIndex, RowWrite, State};
@@ -23,6 +24,8 @@ pub struct StoppedSuper {
     pub exclusion: Option<Exclusion>,
     /// The applied commands that only the log has. Checkpoints limit their size.
     pub logged: Vec<Entry>,
+    /// The sets of validators that `state` has ended by entries which may never have been committed.
+    pub open_sets: Vec<SetId>,
     store: Store,
     /// The rows of the payouts that only the log has, by number.
     logged_rows: BTreeMap<u32, Arc<[PayoutRow]>>,
@@ -33,7 +36,14 @@ impl StoppedSuper {
     pub fn read(state_file: &Path) -> Result<Self, StoreError> {
         check_unused(state_file)?;
         let store = Store::open(&Disk::read_only(state_file), u64::MAX)?;
-        Ok(Self { state: store.load()?, exclusion: None, logged: Vec::new(), store, logged_rows: BTreeMap::new() })
+        Ok(Self {
+            state: store.load()?,
+            exclusion: None,
+            logged: Vec::new(),
+            open_sets: Vec::new(),
+            store,
+            logged_rows: BTreeMap::new(),
+        })
     }
 
     /// Applies the entries after the last checkpoint, which a crash has left only in the log. The last ones may not be
@@ -58,10 +68,16 @@ impl StoppedSuper {
                 next = entry.place.index.saturating_add(1);
                 let Payload::Command(command) = entry.payload else { continue };
                 let index = LogIndex(entry.place.index);
+                let set = SetId { genesis: self.state.meta.cluster.genesis, version: self.state.validators.version };
                 for write in self.state.apply(index, &command).writes {
                     if let RowWrite::PayoutRows(number, rows) = write {
                         self.logged_rows.insert(number, rows);
                     }
+                }
+
+                let is_committed = head.committed.is_some_and(|committed| index.0 <= committed.index);
+                if !is_committed && set.version > 0 && self.state.validators.version > set.version {
+                    self.open_sets.push(set);
                 }
                 self.logged.push(Entry { index, command: Command::clone(&command) });
             }

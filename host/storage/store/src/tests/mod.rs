@@ -22,6 +22,7 @@ mod replay;
 mod shrink;
 mod state;
 mod statements;
+mod stopped;
 mod usage;
 
 use kernel::{Entry, RowWrite};

@@ -10,6 +10,7 @@ use kernel::records::certificate::Certificate;
 use kernel::records::copies::{Copies, StorageReport};
 use kernel::records::deletion_log::DeletionLog;
 use kernel::records::past::RecordFacts;
+use kernel::records::set_import::KeyConflict;
 use kernel::{Command, NodeId, State};
 use wire::records::ValidatorHello;
 
@@ -66,6 +67,16 @@ impl Hub {
             Ok(opened) => opened,
             Err(error) => return tracing::warn!(validator = %node, %error, "ignoring an earlier directory"),
         };
+
+        let saved = directory.record_facts().sets;
+        let conflicts = self.inner.group.read(|state| KeyConflict::between(state.validators.earlier_sets(), &saved));
+        if let Some(conflict) = conflicts.first() {
+            tracing::warn!(
+                validator = %node, set = %conflict.set, %signer,
+                "a validator knows other keys for a set from before a restore; their proofs are invalid, unless an admin \
+                 chooses them with `pingward record import --keys FILE` on a super"
+            );
+        }
 
         let (facts, is_trusted) =
             self.inner.group.read(|state| (earlier_facts(state, &directory), state.vouches_for_sets(signer)));

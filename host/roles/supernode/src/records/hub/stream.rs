@@ -111,7 +111,13 @@ impl ValidatorStream {
         self.sent.past.clone_from(&state.validators.past);
 
         self.send(ToValidator::SigningSetup(Box::new(SigningSetup {
-            validators: Validators { earlier: None, past: None, limits: None, ..state.validators.clone() },
+            validators: Validators {
+                earlier: None,
+                past: None,
+                limits: None,
+                restore_end: None,
+                ..state.validators.clone()
+            },
             quorum: u32::try_from(state.quorum()).unwrap_or(u32::MAX),
             collect_timeout_ms: settings.turn_ms,
             limits: settings.policy_limits(),
