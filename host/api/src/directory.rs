@@ -1,6 +1,7 @@
 //! The directory: the addresses of supers and validators, and the keys of all validator sets, signed by a super. See
 //! `protocol.md#identity`. `pingward verify` can read the validators' keys from it.
 
+mod imports;
 mod sets;
 #[cfg(test)]
 mod tests;
@@ -13,8 +14,10 @@ use kernel::{ClusterId, Genesis, NodeId, Signature, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+pub use self::imports::{ImportedSets, SetChange, SetChangeKind, SetConflict};
 pub use self::sets::{
-    EarlierEntry, KnownSet, SetEntry, SetError, SetName, SetStatus, Signers, SpanView, TenureEntry, TenureView,
+    EarlierEntry, EndEntry, KnownSet, SetEntry, SetError, SetName, SetStatus, Signers, SpanView, TenureEntry,
+    TenureView,
 };
 use self::sets::{set_entries, tenure_entries};
 use crate::envelope::{Envelope, from_base64};
@@ -175,6 +178,8 @@ impl Directory {
                         cluster: cluster(incarnation.genesis),
                         sets: set_entries(&incarnation.sets, incarnation.limits.as_ref()),
                         tenures: tenure_entries(incarnation.limits.as_ref()),
+                        end: incarnation.end.map(Into::into),
+                        reopened: incarnation.reopened.iter().flatten().copied().collect(),
                     })
                     .collect(),
                 sealed: RecordRange::all_of(&state.sealed_records().without(&state.given_up_records())),

@@ -470,6 +470,20 @@ pub struct RetryBody {
     pub reason: String,
 }
 
+/// The set of validators to reopen.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ReopenSetBody {
+    /// A set of an earlier incarnation, as `"GENESIS:3"`.
+    pub set: String,
+    /// The new end for all sets of that incarnation, ms since 1970. Required if it has no end; otherwise that stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_ms: Option<u64>,
+    /// Reason for the change log, at most 200 characters.
+    #[serde(default)]
+    pub reason: String,
+}
+
 /// The sets of validators to withdraw, or to reinstate.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,6 +6,7 @@ mod import;
 mod list;
 mod reader;
 pub mod record;
+mod reopen;
 mod resume;
 pub mod saved;
 pub(crate) mod sets;

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
+use kernel::base::format::format_utc;
+use kernel::records::incarnation_end::IncarnationEnd;
 use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
 use kernel::records::record_set::RecordSet;
 use kernel::records::set_limits::{SetLimits, Withdrawal};
@@ -26,6 +28,33 @@ pub struct EarlierEntry {
     /// What its ended sets have sealed. The newest set has no tenure, because it may have signed after the backup.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tenures: Vec<TenureEntry>,
+    /// The latest time that any of its sets can prove; absent if a release before 0.16.0 has restored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<EndEntry>,
+    /// The versions of the sets whose tenures an admin has lifted. `tenures` lists them without limits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reopened: Vec<u64>,
+}
+
+/// The end of an earlier incarnation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct EndEntry {
+    /// A proof with a later signed `ordered_ms`, or a statement with a later time, is invalid. Ms since 1970.
+    pub time_ms: u64,
+    /// When a restore or an admin chose that time, ms since 1970. After a restore, this outweighs an older directory.
+    pub decided_ms: u64,
+}
+
+impl From<IncarnationEnd> for EndEntry {
+    fn from(end: IncarnationEnd) -> Self {
+        Self { time_ms: end.time_ms, decided_ms: end.decided_ms }
+    }
+}
+
+impl From<EndEntry> for IncarnationEnd {
+    fn from(entry: EndEntry) -> Self {
+        Self { time_ms: entry.time_ms, decided_ms: entry.decided_ms }
+    }
 }
 
 /// The keys of one version of a validator set.
@@ -178,7 +207,7 @@ impl FromStr for SetName {
 pub enum SetStatus {
     /// It is the set of the directory's validators.
     Present,
-    /// It is the newest known set of an earlier incarnation.
+    /// It belongs to an earlier incarnation, and no committed change is known to have ended it.
     Open,
     /// A later set has followed it.
     Ended,
@@ -193,8 +222,12 @@ pub struct KnownSet<'a> {
     pub entry: &'a SetEntry,
     /// Whether it has ended.
     pub status: SetStatus,
-    /// `None` if nothing limits what it can have sealed.
+    /// `None` if only the end of its incarnation limits what it can have sealed.
     pub tenure: Option<Tenure>,
+    /// The end of its incarnation, ms since 1970; `None` if that has none.
+    pub end_ms: Option<u64>,
+    /// Whether an admin has lifted its tenure.
+    pub is_reopened: bool,
 }
 
 impl KnownSet<'_> {
@@ -234,6 +267,14 @@ pub enum SetError {
     /// The set has ended, and never sealed such a proof.
     #[error("the set {0} of validators has ended, and it never sealed this {1}")]
     OutsideTenure(SetName, Excess),
+    /// The proof is dated after the end of its incarnation.
+    #[error("the set {set} of validators is from before a restore, and proves no time after {}", format_utc(*.end_ms))]
+    AfterEnd {
+        /// The set that the proof names.
+        set: SetName,
+        /// The end of its incarnation, ms since 1970.
+        end_ms: u64,
+    },
 }
 
 /// The sets of one incarnation.
@@ -243,6 +284,8 @@ struct Incarnation<'a> {
     is_current: bool,
     sets: &'a [SetEntry],
     tenures: &'a [TenureEntry],
+    end: Option<EndEntry>,
+    reopened: &'a [u64],
 }
 
 impl<'a> Incarnation<'a> {
@@ -253,7 +296,11 @@ impl<'a> Incarnation<'a> {
     fn describe(self, entry: &'a SetEntry) -> KnownSet<'a> {
         let version = entry.version;
         let genesis = if self.is_current { None } else { parse_genesis(self.cluster) };
-        let status = if self.sets.iter().rev().any(|other| other.version > version) {
+        let listed = self.tenures.iter().find(|it| Span::from(it.sets).numbers().contains(&version));
+
+        // A restore leaves a set open if the change that added its successor may never have been committed.
+        let is_left_open = self.end.is_some() && listed.is_none() && !entry.keys.is_empty();
+        let status = if !is_left_open && self.sets.iter().rev().any(|other| other.version > version) {
             SetStatus::Ended
         } else if self.is_current {
             SetStatus::Present
@@ -262,10 +309,11 @@ impl<'a> Incarnation<'a> {
         };
 
         // A set that has sealed nothing needs no entry: its missing keys say so.
-        let listed = self.tenures.iter().find(|it| Span::from(it.sets).numbers().contains(&version));
         let is_unused = status == SetStatus::Ended && entry.keys.is_empty() && entry.withdrawn_ms.is_none();
         let tenure = listed.map(|it| it.tenure.into()).or_else(|| is_unused.then(Tenure::default));
-        KnownSet { name: SetName { genesis, version }, entry, status, tenure }
+        let end_ms = self.end.map(|end| end.time_ms);
+        let is_reopened = self.reopened.contains(&version);
+        KnownSet { name: SetName { genesis, version }, entry, status, tenure, end_ms, is_reopened }
     }
 }
 
@@ -278,6 +326,9 @@ impl Directory {
         let set = self.set_of(proof.cluster, proof.set_version).ok_or(SetError::Unknown(proof.set_version))?;
         if set.is_withdrawn() {
             return Err(SetError::Withdrawn(set.name));
+        }
+        if let Some(end_ms) = set.end_ms.filter(|end_ms| proof.time_ms.is_some_and(|time_ms| time_ms > *end_ms)) {
+            return Err(SetError::AfterEnd { set: set.name, end_ms });
         }
         if let Some(tenure) = set.tenure {
             tenure.check(proof).map_err(|excess| SetError::OutsideTenure(set.name, excess))?;
@@ -310,13 +361,22 @@ impl Directory {
     fn incarnations(&self) -> impl Iterator<Item = Incarnation<'_>> {
         let validators = &self.validators;
         let tenures = validators.tenures.as_deref().unwrap_or_default();
-        let current = Incarnation { cluster: &self.cluster, is_current: true, sets: &validators.sets, tenures };
+        let current = Incarnation {
+            cluster: &self.cluster,
+            is_current: true,
+            sets: &validators.sets,
+            tenures,
+            end: None,
+            reopened: &[],
+        };
 
         let earlier = validators.earlier.iter().map(|entry| Incarnation {
             cluster: &entry.cluster,
             is_current: false,
             sets: &entry.sets,
             tenures: &entry.tenures,
+            end: entry.end,
+            reopened: &entry.reopened,
         });
         earlier.chain([current])
     }
@@ -327,6 +387,12 @@ impl Directory {
         let sealed = RecordRange::to_set(&self.validators.sealed).union(&given_up);
         let sets = self.incarnations().filter_map(|incarnation| self.facts_of(incarnation, &sealed)).collect();
         RecordFacts { sets, past: PastRecords { supers: self.super_keys(), sealed, given_up } }
+    }
+
+    /// The sets of its earlier incarnations, as far as it publishes them.
+    pub fn earlier_sets(&self) -> Vec<EarlierSets> {
+        let earlier = self.incarnations().filter(|incarnation| !incarnation.is_current);
+        earlier.filter_map(|incarnation| self.facts_of(incarnation, &RecordSet::default())).collect()
     }
 
     fn facts_of(&self, incarnation: Incarnation<'_>, sealed: &RecordSet) -> Option<EarlierSets> {
@@ -348,6 +414,9 @@ impl Directory {
                 limits.withdrawals.insert(version, Withdrawal { is_withdrawn: set.is_withdrawn(), decided_ms });
             }
         }
-        Some(EarlierSets { genesis, sets, limits: Some(limits) })
+
+        let reopened =
+            Some(incarnation.reopened.iter().copied().collect::<BTreeSet<u64>>()).filter(|it| !it.is_empty());
+        Some(EarlierSets { genesis, sets, limits: Some(limits), end: incarnation.end.map(Into::into), reopened })
     }
 }

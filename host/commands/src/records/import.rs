@@ -2,6 +2,7 @@
 
 mod backup;
 mod batches;
+mod sets;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -10,7 +11,7 @@ mod upload;
 use std::path::{Path, PathBuf};
 
 use api::problem::Code;
-use api::view::{Changed, ImportedRecords, RecordRange, to_json};
+use api::view::{ImportedRecords, RecordRange, to_json};
 use batches::Batches;
 use clap::Args;
 use http::Method;
@@ -24,6 +25,7 @@ use super::saved::keys::read_signed_keys;
 use super::saved::ranges::sequences_text;
 use crate::client::{ApiClient, is_outcome_unknown};
 use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::text::{note, pluralize};
 
@@ -41,7 +43,9 @@ const HINT: &str = "use the output of `pingward record watch --after 0 --once --
 /// --config and --api select that validator or follower, not a super. The command needs the rights of its operator.
 ///
 /// The supers accept --keys if they know the super that has signed that file. If not, an admin vouches for the file by
-/// running the command without FILE on a super. Wrong keys can make forged records valid.
+/// running the command without FILE on a super. Wrong keys can make forged records valid. The command names each set of
+/// validators that it changes. If the file has other keys for a known set, it shows both, and on a super asks which count;
+/// --yes chooses those of the file.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward record import lab.backup --config validator-1/node.toml
@@ -56,6 +60,8 @@ pub struct Import {
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
     #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
     connection: ConnectionOptions,
 }
 
@@ -63,26 +69,11 @@ impl Import {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match &self.file {
             Some(file) => Box::pin(self.import_records(file)).await,
-            None => self.vouch_for_keys(self.keys.as_ref().expect("clap requires FILE or --keys")).await,
+            None => {
+                let keys = self.keys.as_ref().expect("clap requires FILE or --keys");
+                sets::vouch_for_keys(keys, self.confirm, &self.connection).await
+            }
         }
-    }
-
-    async fn vouch_for_keys(&self, keys: &Path) -> Result<(), Failure> {
-        let envelope = read_signed_keys(keys)?;
-        let answer =
-            match self.connection.operator_api()?.send(Method::POST, "/v1/records/earlier-sets", &envelope).await {
-                // Only supers have this route. Other nodes take its name for a digest.
-                Err(failure) if failure.has_code(Code::WrongMethod) => {
-                    let hint = "name the export as FILE, or select a super";
-                    return Err(Failure::new("this node accepts no keys without an export", hint));
-                }
-                answer => answer?,
-            };
-
-        self.connection.output.show(&answer, |sets: &Changed| {
-            let sets = pluralize(&sets.changed, "new set", "new sets");
-            format!("imported {sets} of validators, and no records: import the export on a validator\n")
-        })
     }
 
     async fn import_records(&self, path: &Path) -> Result<(), Failure> {
@@ -123,7 +114,7 @@ impl Import {
 async fn send_keys(api: &ApiClient, keys: &Path) -> Result<Option<Failure>, Failure> {
     let envelope = read_signed_keys(keys)?;
     match api.send(Method::POST, "/v1/records/import/keys", &envelope).await {
-        Ok(_) => Ok(None),
+        Ok(answer) => sets::note_changed_sets(&answer).map(|()| None),
         Err(failure) if failure.has_code(Code::NotImported) => Ok(Some(failure)),
         Err(failure) => Err(failure),
     }

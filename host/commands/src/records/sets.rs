@@ -19,6 +19,8 @@ use crate::options::values::reason;
 use crate::text::{Columns, pluralize, time};
 
 const LIST_HINT: &str = "`pingward validators sets` lists them";
+pub(super) const NEW_KEYS_ADVICE: &str =
+    "give the new output of `pingward validators keys` to everybody who verifies records";
 
 /// One set, for programs.
 #[derive(Clone, Debug, Serialize)]
@@ -30,6 +32,9 @@ pub(super) struct SetView {
     size: usize,
     tenure: Option<TenureView>,
     withdrawn_ms: Option<u64>,
+    /// The end of its incarnation.
+    end_ms: Option<u64>,
+    reopened: bool,
 }
 
 impl SetView {
@@ -40,6 +45,8 @@ impl SetView {
             size: set.entry.keys.len(),
             tenure: set.tenure.map(Into::into),
             withdrawn_ms: set.entry.withdrawn_ms,
+            end_ms: set.end_ms,
+            reopened: set.is_reopened,
         }
     }
 }
@@ -54,7 +61,7 @@ pub(super) async fn read_directory(api: &ApiClient) -> Result<Directory, Failure
 ///
 /// Adding or removing a validator ends the present set, and starts a new one. An ended set counts only for its tenure:
 /// the records, statements and times that it has sealed. A set from before a restore has that incarnation's genesis in
-/// its name.
+/// its name, and proves no time after that incarnation's end.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward validators sets")]
@@ -73,11 +80,12 @@ impl ListSets {
     }
 }
 
-fn sets_text(sets: &[KnownSet<'_>]) -> String {
+pub(super) fn sets_text(sets: &[KnownSet<'_>]) -> String {
     let mut columns = Columns::new(&["set", "state", "keys", "tenure"]);
     for set in sets {
         let state = match set.status {
             _ if set.is_withdrawn() => "withdrawn",
+            _ if set.is_reopened => "reopened",
             SetStatus::Present => "present",
             SetStatus::Open => "open",
             SetStatus::Ended => "ended",
@@ -88,7 +96,17 @@ fn sets_text(sets: &[KnownSet<'_>]) -> String {
 }
 
 pub(super) fn tenure_text(set: &KnownSet<'_>) -> String {
+    let limits = limits_text(set);
+    match set.end_ms.filter(|end_ms| set.tenure.is_none_or(|it| it.times_ms.is_some_and(|times| times.last > *end_ms)))
+    {
+        Some(end_ms) => format!("{limits}; no time after {}", time(end_ms)),
+        None => limits,
+    }
+}
+
+fn limits_text(set: &KnownSet<'_>) -> String {
     match (set.tenure, set.status) {
+        (None | Some(Tenure::UNLIMITED), _) if set.end_ms.is_some() => "any record and statement".into(),
         (_, SetStatus::Present) => "not ended".into(),
         (_, SetStatus::Open) => "no end: it may have signed after the backup of a restore".into(),
         (None | Some(Tenure::UNLIMITED), SetStatus::Ended) => "unknown, without any limit".into(),
@@ -163,28 +181,31 @@ impl WithdrawSets {
     }
 }
 
-fn earlier_set(directory: &Directory, name: SetName) -> Result<KnownSet<'_>, Failure> {
+pub(super) fn find_set(directory: &Directory, name: SetName) -> Result<KnownSet<'_>, Failure> {
     let current = parse_genesis(&directory.cluster);
     let name = SetName { genesis: name.genesis.filter(|genesis| Some(*genesis) != current), ..name };
+    let set = directory.known_sets().find(|set| set.name == name);
+    set.ok_or_else(|| Failure::new(format!("there is no set {name} of validators"), LIST_HINT))
+}
 
-    match directory.known_sets().find(|set| set.name == name) {
-        None => Err(Failure::new(format!("there is no set {name} of validators"), LIST_HINT)),
-        Some(set) if set.status == SetStatus::Present => Err(Failure::new(
-            format!("the set {name} is the present one, which is never withdrawn"),
+fn earlier_set(directory: &Directory, name: SetName) -> Result<KnownSet<'_>, Failure> {
+    let set = find_set(directory, name)?;
+    if set.status == SetStatus::Present {
+        return Err(Failure::new(
+            format!("the set {} is the present one, which is never withdrawn", set.name),
             "to withdraw it, first end it with `pingward validators add` or `pingward validators remove`",
-        )),
-        Some(set) => Ok(set),
+        ));
     }
+    Ok(set)
 }
 
 fn result_text(count: u64, undo: bool) -> String {
-    const NEXT: &str = "give the new output of `pingward validators keys` to everybody who verifies records";
     let sets = pluralize(&count, "set", "sets");
     match (count, undo) {
         (0, false) => "nothing changed: these sets are withdrawn already\n".into(),
         (0, true) => "nothing changed: these sets are not withdrawn\n".into(),
-        (_, false) => format!("withdrew {sets}; {NEXT}\n"),
-        (_, true) => format!("undid the withdrawal of {sets}; {NEXT}\n"),
+        (_, false) => format!("withdrew {sets}; {NEW_KEYS_ADVICE}\n"),
+        (_, true) => format!("undid the withdrawal of {sets}; {NEW_KEYS_ADVICE}\n"),
     }
 }
 

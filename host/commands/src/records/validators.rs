@@ -8,6 +8,7 @@ use http::Method;
 use serde::de::IgnoredAny;
 
 use super::reader::ReaderOptions;
+use super::reopen::ReopenSet;
 use super::sets::{ListSets, WithdrawSets, lone_signer_warning, read_directory};
 use crate::block_on;
 use crate::failure::Failure;
@@ -28,6 +29,7 @@ pub enum Validators {
     Keys(Keys),
     Sets(ListSets),
     Withdraw(WithdrawSets),
+    Reopen(ReopenSet),
 }
 
 impl Validators {
@@ -43,6 +45,7 @@ impl Validators {
             Self::Keys(keys) => keys.run().await,
             Self::Sets(sets) => sets.run().await,
             Self::Withdraw(withdraw) => withdraw.run().await,
+            Self::Reopen(reopen) => reopen.run().await,
         }
     }
 }

@@ -298,7 +298,7 @@ impl RecordVerifier<'_> {
         let cluster = certificate.attestation.cluster.to_string();
         if !keys.has_incarnation(&cluster) {
             let failure = invalid(digest, &format!("the record belongs to {cluster}, the keys to {}", keys.cluster));
-            let hint = "if the cluster was restored since, get newer keys with `pingward validators keys`; otherwise do not trust this record";
+            let hint = "if the cluster was restored since, get newer keys with `pingward validators keys`; do not trust this record until they confirm it";
             return Err(Failure { hint: Some(hint.into()), ..failure });
         }
 
@@ -311,18 +311,30 @@ impl RecordVerifier<'_> {
 
 /// `invalid` makes the failure of a proof that is not to be trusted.
 fn set_failure(error: SetError, invalid: impl FnOnce(&str) -> Failure) -> Failure {
+    const DISTRUST: &str = "do not trust it, and tell the cluster's operator: somebody may have the keys of that set";
     match error {
         SetError::Unknown(version) => Failure::new(
             format!("the keys file has no set of version {version}"),
-            "get a newer file with `pingward validators keys`",
+            "do not trust it yet: newer keys must confirm that set; get them with `pingward validators keys`",
         ),
         SetError::Withdrawn(_) => {
             let hint = "do not trust it; `pingward changes` has the admin's reason";
             Failure { hint: Some(hint.into()), ..invalid(&error.to_string()) }
         }
-        SetError::OutsideTenure(..) => {
-            let hint = "do not trust it, and tell the cluster's operator: somebody may have the keys of that set";
-            Failure { hint: Some(hint.into()), ..invalid(&error.to_string()) }
+        SetError::OutsideTenure(set, _) => {
+            // A restore gives the set another name.
+            let cure = match set.genesis {
+                Some(_) => format!("an admin can run `pingward validators reopen {set}`"),
+                None => "an admin can restore the cluster, and then run `pingward validators reopen`".into(),
+            };
+            let hint = format!("{DISTRUST}. A super on an old disk can also cause this; in that case, {cure}");
+            Failure { hint: Some(hint), ..invalid(&error.to_string()) }
+        }
+        SetError::AfterEnd { set, .. } => {
+            let hint = format!(
+                "{DISTRUST}. If the old supers ran that long, an admin can run `pingward validators reopen {set} --until TIME`"
+            );
+            Failure { hint: Some(hint), ..invalid(&error.to_string()) }
         }
     }
 }

@@ -100,6 +100,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Admin: records::sets::import_sets),
     route!(Admin: records::sets::withdraw_sets),
     route!(Admin: records::sets::reinstate_sets),
+    route!(Admin: records::sets::reopen_set),
     route!(Admin: records::validators::remove),
     route!(Public: records::validators::evidence),
     route!(Read: records::summary::record_summary),

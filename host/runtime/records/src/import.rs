@@ -4,14 +4,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::directory::{self, Directory, SetError, Signers};
+use api::directory::{self, Directory, ImportedSets, SetError, Signers};
 use api::envelope::Envelope;
 use api::problem::{Code, Problem};
 use api::saved_keys::SavedKeys;
-use api::view::{Changed, ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_json};
+use api::view::{ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_json};
 use axum::Json;
 use axum::extract::{Request, State};
 use kernel::LogIndex;
+use kernel::records::past::EarlierSets;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::tenure::ProofScope;
@@ -57,19 +58,24 @@ pub async fn import_records(State(app): State<RecordsApp>, request: Request) -> 
 /// Makes the cluster learn the sets of validators from the keys that were saved with an export.
 ///
 /// The body is a saved answer of `GET /v1/directory`. A validator forwards it to the supers, which accept it only if
-/// a present or earlier super that they know has signed it. `changed` is the number of sets that this node has learned.
+/// a present or earlier super that they know has signed it. The answer lists what this node has learned. Known
+/// sets keep their keys, but can get a tenure and an admin's later decisions.
 #[utoipa::path(post, path = "/v1/records/import/keys", tag = "records", request_body = Envelope,
     params(("Idempotency-Key" = Option<String>, Header, description = "Ignored: a repeated import changes nothing")),
-    responses((status = 200, body = Changed), (status = 403, description = "ask_a_node: supers store no records"),
+    responses((status = 200, body = ImportedSets), (status = 403, description = "ask_a_node: supers store no records"),
         (status = 409, description = "not_imported"), (status = 503, description = "not_ready")))]
-pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Result<Json<Changed>, Problem> {
+pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Result<Json<ImportedSets>, Problem> {
     let envelope: Envelope = envelope_body(request, directory::BYTES, Code::BadJson).await?;
     let sync = storing_sync(&app)?;
     let before = directory_after(&app, &sync, |_| true).await?;
     let keys = SavedKeys::open(&envelope, &before)?;
 
     sync.imported_keys().send_replace(Some(keys.envelope.clone()));
-    let after = directory_after(&app, &sync, |directory| keys.directory.sets_missing_in(directory) == 0).await?;
+    let saved = keys.directory.record_facts().sets;
+    let after = directory_after(&app, &sync, |directory| {
+        keys.directory.sets_missing_in(directory) == 0 && has_limits_of(directory, &saved)
+    })
+    .await?;
     if keys.directory.sets_missing_in(&after) > 0 {
         let detail =
             format!("the supers have not accepted the keys, which the super {} has signed", keys.signer.short());
@@ -78,7 +84,15 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
              first run `pingward record import --keys FILE` on a super",
         ));
     }
-    Ok(Json(Changed::new(keys.directory.sets_missing_in(&before) as u64)))
+
+    let changed = keys.directory.sets_missing_in(&before) as u64;
+    Ok(Json(ImportedSets::between(changed, &before.earlier_sets(), &after.earlier_sets(), &saved)))
+}
+
+/// Whether the saved tenures and decisions would change nothing more in a directory.
+fn has_limits_of(directory: &Directory, saved: &[EarlierSets]) -> bool {
+    let known = directory.earlier_sets();
+    !known.iter().any(|known| saved.iter().any(|saved| saved.genesis == known.genesis && saved.has_new_limits(known)))
 }
 
 fn storing_sync(app: &RecordsApp) -> Result<RecordSync, Problem> {
@@ -122,7 +136,7 @@ fn signers_of(batch: &SealedBatch, directory: &Directory) -> Result<Signers, Imp
     directory.signers_of(&ProofScope::of_batch(&batch.certificate)).map_err(|error| match error {
         SetError::Unknown(_) => ImportRefusal::UnknownSet,
         SetError::Withdrawn(_) => ImportRefusal::WithdrawnSet,
-        SetError::OutsideTenure(..) => ImportRefusal::OutsideTenure,
+        SetError::OutsideTenure(..) | SetError::AfterEnd { .. } => ImportRefusal::OutsideTenure,
     })
 }
 

@@ -11,7 +11,8 @@ use base64::engine::general_purpose::STANDARD;
 use config::builtin;
 use kernel::base::envelope::ATTESTATION_TYPE;
 use kernel::records::certificate::Attestation;
-use kernel::{Command, Digest, Leave};
+use kernel::records::past::EarlierSets;
+use kernel::{Command, Digest, Genesis, Leave};
 use raft::Group;
 use rest::access::OperatorAuth;
 use serde_json::{Value, json};
@@ -163,7 +164,12 @@ async fn validators() -> Scene {
     };
     let evidence = json!({ "validator": id(120), "one": attested(b"one"), "other": attested(b"other") });
 
+    let earlier = Genesis([3; 16]);
+    rig.decide(kernel::Operation::ImportSets(vec![EarlierSets::new(earlier, vec![(1, vec![key(121).id()])])])).await;
+    let reopening = json!({ "set": format!("{earlier}:1"), "until_ms": rig.group.now_ms() });
+
     let samples = vec![
+        plain("reopen_set", reopening),
         plain("import_sets", keys).with_other_body(earlier_keys),
         plain("evidence", evidence).with_repeat(Repeat::Refused("unknown_validator")),
     ];

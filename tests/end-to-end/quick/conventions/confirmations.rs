@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::net::Ipv4Addr;
 
+use api::directory::Directory;
 use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
     Site, Website, free_address, get, repeat_during_elections, run_err, start_followers, start_super, until,
     wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
-use serde_json::Value;
+use net::keys::NodeKey;
+use serde_json::{Value, json};
 
 use super::{assert_none, errors, leaves, process};
 
@@ -47,14 +49,15 @@ const LINES: [&str; 29] = [
 ];
 /// This question needs a set of validators that has ended.
 const WITHDRAWAL: &str = "validators withdraw 1 --reason test";
-/// This one needs a restore, which ends the payouts and tokens that others need.
-const AFTER_RESTORE: &str = "cluster confirm-restore";
+/// These need a restore, which ends the payouts and tokens that others need.
+const AFTER_RESTORE: [&str; 3] =
+    ["cluster confirm-restore", "record import --keys other.json", "validators reopen @set"];
 
 #[test]
 fn every_command_with_the_option_yes_has_a_line() {
     let mut without_line = Vec::new();
     for leaf in leaves().into_iter().filter(|leaf| leaf.has("yes")) {
-        let mut lines = LINES.iter().chain(&[WITHDRAWAL, AFTER_RESTORE]);
+        let mut lines = LINES.iter().chain(&[WITHDRAWAL]).chain(&AFTER_RESTORE);
         if !lines.any(|line| format!("{line} ").starts_with(&format!("{} ", leaf.name))) {
             without_line.push(leaf.name);
         }
@@ -78,6 +81,7 @@ fn no_command_takes_a_missing_terminal_for_a_yes() {
         operate(&site, &format!("validators add {}@{} --name {name}", key.trim(), free_address()));
     }
     findings.extend(check(&site, WITHDRAWAL));
+    prepare_sets(&site);
 
     operate(&site, "cluster backup lab.backup");
     running.stop();
@@ -85,7 +89,7 @@ fn no_command_takes_a_missing_terminal_for_a_yes() {
     let _restored = site.start();
     wait_for_round(&site.api, 1);
     wait_for_rounds(&site.api, 2);
-    findings.extend(check(&site, AFTER_RESTORE));
+    findings.extend(AFTER_RESTORE.iter().filter_map(|line| check(&site, line)));
 
     assert_none(&findings);
 }
@@ -126,6 +130,14 @@ fn prepare_nodes(site: &Site) {
 
     operate(site, "operators add alice --role auditor");
     write(site, "invitation", &operate(site, "token create follower --uses 1"));
+}
+
+/// Writes the name that the first set will have after a restore, and a keys file in which the second set lacks a key.
+fn prepare_sets(site: &Site) {
+    let (mut keys, _) = Directory::open(operate(site, "validators keys").as_bytes()).unwrap();
+    write(site, "set", &format!("{}:1", keys.cluster.split_once('#').unwrap().1));
+    keys.validators.sets[1].keys.pop();
+    write(site, "other.json", &json!(NodeKey::from_seed(&[7; 32]).sign_directory(&keys)).to_string());
 }
 
 /// Fills a wallet, closes a payout, writes claims to files, and lets a second payout wait for an approver.

@@ -149,3 +149,46 @@ fn a_withdrawn_set_is_neither_sent_nor_missed_until_that_is_undone() {
     }
     assert!(verify(site, &export(&third), &[]).starts_with("valid: 2 records"));
 }
+
+#[test]
+fn after_a_restore_an_import_names_its_changes_and_an_admin_reopens_a_set() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let (first, first_process) = start_validator(folder.path(), "first", &site, "");
+    seal_record(&first, "real");
+    let real = export(&first);
+    let (_, second_process) = start_validator(folder.path(), "second", &site, "");
+    site.run_ok(&words("cluster backup lab.backup"));
+
+    // These keys have a later withdrawal, and another second set.
+    site.run_ok(&words("validators withdraw 1 --reason trial --yes"));
+    let (mut keys, _) = Directory::open(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
+    let dropped_key = keys.validators.sets[1].keys.pop().unwrap();
+    let envelope = NodeKey::from_seed(&[7; 32]).sign_directory(&keys);
+    fs::write(site.folder.join("other.json"), json!(envelope).to_string()).unwrap();
+    let genesis = keys.cluster.split_once('#').unwrap().1;
+
+    for process in [first_process, second_process, running] {
+        process.kill();
+    }
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+    site.run_ok(&words("cluster restore lab.backup"));
+    let _restored = site.start();
+
+    let output = site.run_ok(&words("record import --keys other.json --yes"));
+    for expected in [format!("withdrew the set {genesis}:1"), dropped_key, format!("keys of the set {genesis}:2")] {
+        assert!(output.contains(&expected), "{output}");
+    }
+    site.run_ok(&words(&format!("validators withdraw {genesis}:1 --undo --reason real --yes")));
+
+    // This is how a real record looks whose set an old disk has ended too early.
+    let later = forge_record(&last_line(&real), &[&first], 1, 2);
+    let error = refusal(&site, &later).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(error.contains("old disk") && error.contains(&format!("validators reopen {genesis}:1")), "{error}");
+    site.run_ok(&words(&format!("validators reopen {genesis}:1 --yes")));
+    assert!(verify(&site, &later, &[]).contains("which an admin has reopened"));
+    assert!(get(&site.api, "/v1/changes").to_string().contains("reopened the set"));
+
+    site.run_ok(&words(&format!("validators reopen {genesis}:1 --until 2020-01-01T00:00Z --yes")));
+    assert!(refusal(&site, &real).contains("proves no time"));
+}

@@ -32,5 +32,12 @@ async (digest) => {
   keys.validators.tenures = [{ sets: all, tenure }];
   if (!isAccepted()) missed.push("a tenure that covers the record");
   for (const span of Object.keys(tenure)) tryValue(tenure, span, { first: 0, last: 0 });
+
+  // A restore has ended the record's incarnation.
+  const end = { time_ms: record.ordered_ms };
+  keys.validators.earlier = [{ cluster: keys.cluster, sets: keys.validators.sets, end }];
+  keys.cluster = "restored";
+  if (!isAccepted()) missed.push("an end at the time of the record");
+  tryValue(end, "time_ms", record.ordered_ms - 1);
   return missed;
 }

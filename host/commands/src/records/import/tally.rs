@@ -52,7 +52,10 @@ impl Omission {
             Self::Refused(WithdrawnSet) => {
                 "all other records are stored; if you need these, an admin can undo `pingward validators withdraw`"
             }
-            Self::Refused(BadCertificate | Conflict | OutsideTenure) => "take these records from another export",
+            Self::Refused(OutsideTenure) => {
+                "take these records from another export; if they are real and a super ran on an old disk, an admin can run `pingward validators reopen`"
+            }
+            Self::Refused(BadCertificate | Conflict) => "take these records from another export",
             Self::Refused(Other) => "use the same release for the node and this program",
         }
     }

@@ -117,7 +117,8 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
     let kind = code_after(&page, "attestation with the type");
     let signed = attestation(&page, certificate);
     let signatures = certificate["signatures"].as_array().unwrap();
-    let sets = keys["validators"]["sets"].as_array().unwrap();
+    let incarnation = incarnation_of(certificate, keys);
+    let sets = incarnation.unwrap_or(&keys["validators"])["sets"].as_array().unwrap();
     let set = sets.iter().find(|set| set["version"] == certificate["set_version"]).unwrap()["keys"].as_array().unwrap();
     let signers = set.iter().filter(|key| signatures.iter().any(|signature| signature["validator"] == **key)).count();
 
@@ -127,10 +128,27 @@ fn failed_step(record: &Value, keys: &Value) -> Option<u8> {
         index < number(&certificate["count"]) && sequence == number(&certificate["first_sequence"]) + index,
         root(&leaf, certificate) == Some(hex(text(&certificate["root"]))),
         signatures.iter().all(|one| is_signed(&one["validator"], &one["signature"], kind, &signed)),
-        keys["cluster"] == certificate["cluster"] && signers == signatures.len() && signers * 3 > set.len() * 2,
+        incarnation.is_some() && signers == signatures.len() && signers * 3 > set.len() * 2,
     ];
     let failed = (1..).zip(steps).find(|(_, holds)| !holds).map(|(step, _)| step);
-    failed.or(if is_within_tenure(record, keys) { None } else { Some(8) })
+    failed.or_else(|| {
+        let incarnation = incarnation?;
+        let limits = [is_within_tenure(record, incarnation), is_before_end(record, incarnation)];
+        (8..).zip(limits).find(|(_, holds)| !holds).map(|(step, _)| step)
+    })
+}
+
+fn incarnation_of<'a>(certificate: &Value, keys: &'a Value) -> Option<&'a Value> {
+    if keys["cluster"] == certificate["cluster"] {
+        return Some(&keys["validators"]);
+    }
+    keys["validators"]["earlier"].as_array()?.iter().find(|earlier| earlier["cluster"] == certificate["cluster"])
+}
+
+fn is_before_end(record: &Value, incarnation: &Value) -> bool {
+    let has_times = record["certificate"]["times"].as_array().is_some_and(|times| !times.is_empty());
+    let end = &incarnation["end"];
+    !has_times || end.is_null() || number(&record["ordered_ms"]) <= number(&end["time_ms"])
 }
 
 fn includes(span: &Value, value: u64) -> bool {
@@ -139,9 +157,9 @@ fn includes(span: &Value, value: u64) -> bool {
         && (value <= number(&span["last"]) || span["last"] == (1_u64 << 53) - 1)
 }
 
-fn is_within_tenure(record: &Value, keys: &Value) -> bool {
+fn is_within_tenure(record: &Value, incarnation: &Value) -> bool {
     let certificate = &record["certificate"];
-    let mut tenures = keys["validators"]["tenures"].as_array().into_iter().flatten();
+    let mut tenures = incarnation["tenures"].as_array().into_iter().flatten();
     let Some(entry) = tenures.find(|entry| includes(&entry["sets"], number(&certificate["set_version"]))) else {
         return true;
     };
@@ -216,5 +234,21 @@ fn the_page_and_the_program_agree_on_tenures() {
 
         let (view, directory) = serde_json::from_value(json!([record, keys])).unwrap();
         assert_eq!(verify_record(&view, Some(&directory)).is_ok(), is_valid, "{tenure}");
+    }
+}
+
+#[test]
+fn the_page_and_the_program_agree_on_the_end_of_an_incarnation() {
+    let (record, mut keys) = sample(Verdict::Signed, 1, 11);
+    let ordered_ms = number(&record["ordered_ms"]);
+    keys["validators"]["earlier"] = json!([{ "cluster": keys["cluster"], "sets": keys["validators"]["sets"] }]);
+    keys["cluster"] = json!(format!("restored#{}", "09".repeat(16)));
+
+    for (time_ms, is_valid) in [(ordered_ms, true), (ordered_ms - 1, false)] {
+        keys["validators"]["earlier"][0]["end"] = json!({ "time_ms": time_ms, "decided_ms": 1 });
+        assert_eq!(failed_step(&record, &keys), if is_valid { None } else { Some(9) });
+
+        let (view, directory) = serde_json::from_value(json!([record, keys])).unwrap();
+        assert_eq!(verify_record(&view, Some(&directory)).is_ok(), is_valid);
     }
 }

@@ -36,6 +36,8 @@ impl Reliance {
             let verb = if count == 1 { "relies" } else { "rely" };
             let size = pluralize(&set.entry.keys.len(), "validator", "validators");
             let state = match set.status {
+                _ if set.is_reopened => "which an admin has reopened",
+                SetStatus::Open if set.end_ms.is_some() => "which a restore has left open",
                 SetStatus::Open => "which a restore has left without an end",
                 _ if set.has_known_tenure() => "which has ended",
                 _ => "which has ended, and whose tenure is unknown",

@@ -1,8 +1,11 @@
 //! Validators come, go and return while records and statements flow. After each change, `verify` must accept every real
 //! proof, and refuse later ones from all removed keys together with a minority of the present set.
+//!
+//! Old disks and changes that never commit come before some restores. The admin then follows the printed advice.
 
 use std::collections::BTreeSet;
 
+use api::directory::SetName;
 use api::header::Header;
 use api::view::HoldingView;
 use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE, STATEMENT_TYPE, TIME_TYPE};
@@ -13,12 +16,17 @@ use kernel::records::order::{Order, SubmittedRecord};
 use kernel::records::record::Record;
 use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::records::set_import::KeyConflict;
+use kernel::records::set_limits::SetId;
 use kernel::records::times::{SignedTime, SignedTimes};
 use kernel::records::tree;
 use kernel::records::validators::{Validator, least_quorum};
 use kernel::round::Presence;
+use kernel::supers::restore::recovery::Recovery;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
-use kernel::{Command, Feature, FeatureLevel, Genesis, LogIndex, NodeId, Operation, Restore, RoundId, Settings, State};
+use kernel::{
+    ClusterId, Command, Feature, FeatureLevel, Genesis, LogIndex, NodeId, Operation, Restore, RoundId, Settings, State,
+};
 use net::keys::NodeKey;
 use wire::records::record_with_proof;
 
@@ -51,12 +59,26 @@ impl Proof {
     }
 }
 
+/// What the super has done with its old state before the restore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mishap {
+    Nothing,
+    /// It has admitted the listed validators, after the hellos of the others.
+    OldDisk,
+    /// It has admitted them after a wait in vain.
+    OldDiskWithoutHellos,
+    /// Its log ends with the change of a validator that no other super has received.
+    UncommittedChange(u8),
+}
+
 struct Cluster {
+    seed: u64,
     state: State,
     random: Random,
     now_ms: u64,
     backup: Option<State>,
     real: Vec<Proof>,
+    newest_seal: Option<Certificate>,
     /// The numbers of the records and the rounds of the statements that the present set has sealed, and no ended set
     /// can have: they follow all earlier ones and the upgrade.
     own_records: Vec<u64>,
@@ -67,11 +89,13 @@ struct Cluster {
 impl Cluster {
     fn new(seed: u64, level: FeatureLevel) -> Self {
         let mut cluster = Self {
+            seed,
             state: State::default(),
             random: Random::new(seed),
             now_ms: 1_800_000_000_000,
             backup: None,
             real: Vec::new(),
+            newest_seal: None,
             own_records: Vec::new(),
             own_rounds: Vec::new(),
             last_sealed: 0,
@@ -111,8 +135,18 @@ impl Cluster {
             14..=16 => self.settle_and_seal_statement(),
             17 => self.backup = Some(self.state.clone()),
             18 => self.upgrade(),
-            _ => self.restore(),
+            _ => self.restore_after_any_mishap(),
         }
+    }
+
+    fn restore_after_any_mishap(&mut self) {
+        let turn = self.seed as usize + self.state.ancestors().len();
+        let uncommitted = Mishap::UncommittedChange(1 + (turn % usize::from(KEYS)) as u8);
+        let mishap = [Mishap::Nothing, Mishap::OldDisk, Mishap::OldDiskWithoutHellos, uncommitted][turn % 4];
+
+        let reopened = self.restore(mishap);
+        let is_old_disk = matches!(mishap, Mishap::OldDisk | Mishap::OldDiskWithoutHellos);
+        assert!(is_old_disk || reopened == 0, "seed {}: {mishap:?} has ended a set too early", self.seed);
     }
 
     fn toggle_validator(&mut self, number: u8) {
@@ -127,7 +161,7 @@ impl Cluster {
                 has_connected: false,
             }),
         };
-        self.apply(&testing::operate(operation, "", self.now_ms));
+        self.operate(operation);
         self.forget_own_proofs();
     }
 
@@ -182,6 +216,7 @@ impl Cluster {
             signatures,
             times,
         })));
+        self.newest_seal = Some(certificate.clone());
         self.real.push(record_proof(certificate, batch.ordered_ms, records));
 
         if batch.first_sequence > self.last_sealed {
@@ -217,23 +252,104 @@ impl Cluster {
     }
 
     /// Restores the last backup. The validators return, and bring the last directory of the old incarnation.
-    fn restore(&mut self) {
-        let Some(backup) = self.backup.take() else { return };
+    /// Returns how many sets the admin had to reopen.
+    fn restore(&mut self, mishap: Mishap) -> usize {
+        let Some(backup) = self.backup.take() else { return 0 };
         let last = self.directory();
         let returning = self.state.validators.keys();
         self.state = backup;
+        let open_sets = self.suffer(mishap, &returning);
 
         let genesis = Genesis([8 + self.state.ancestors().len() as u8; 16]);
         let founder = self.state.meta.seats[0].holder.clone();
         let restore = Restore { genesis, founder, now_ms: self.now_ms, level: FeatureLevel::NEWEST };
         self.apply(&Command::Restore(Box::new(restore)));
+        self.operate(Operation::Recover(Box::new(Recovery::OpenSets(open_sets))));
         self.apply(&testing::start_term(self.state.meta.term.0 + 1, key(100).id(), self.now_ms));
         self.apply(&Command::AddRecordFacts(Box::new(last.record_facts())));
 
         self.last_sealed = 0;
+        self.add_missing(&returning);
+        self.follow_advice(&last)
+    }
+
+    fn operate(&mut self, operation: Operation) {
+        self.apply(&testing::operate(operation, "", self.now_ms));
+    }
+
+    fn add_missing(&mut self, validators: &BTreeSet<NodeId>) {
+        let missing = validators - &self.state.validators.keys();
         (1..=KEYS)
-            .filter(|number| returning.contains(&key(*number).id()))
+            .filter(|number| missing.contains(&key(*number).id()))
             .for_each(|number| self.toggle_validator(number));
+    }
+
+    /// Returns the sets whose end is not committed.
+    fn suffer(&mut self, mishap: Mishap, listed: &BTreeSet<NodeId>) -> Vec<SetId> {
+        let set = SetId { genesis: self.state.meta.cluster.genesis, version: self.state.validators.version };
+        match mishap {
+            Mishap::Nothing => {}
+            Mishap::OldDisk => {
+                let validator = self.state.validators.set[0].node;
+                let seal = self.newest_seal.as_ref();
+                if let Some(sign) = seal.and_then(|seal| self.state.sign_in_certificate(validator, seal, self.now_ms)) {
+                    self.apply(&Command::ValidatorAhead(sign));
+                }
+                self.add_missing(listed);
+            }
+            Mishap::OldDiskWithoutHellos => self.add_missing(listed),
+            Mishap::UncommittedChange(number) => {
+                self.toggle_validator(number);
+                return vec![set];
+            }
+        }
+        Vec::new()
+    }
+
+    /// Lets the saved keys count, and reopens the sets that `verify` names. Returns their number.
+    fn follow_advice(&mut self, saved: &Directory) -> usize {
+        let saved = saved.record_facts().sets;
+        if !KeyConflict::between(self.state.validators.earlier_sets(), &saved).is_empty() {
+            self.operate(Operation::ReplaceSets(saved));
+        }
+
+        let directory = self.directory();
+        let mut named = BTreeSet::new();
+        for failure in self.real.iter().filter_map(|proof| proof.verify(&directory).err()) {
+            let advice = failure.hint.as_deref().and_then(|hint| hint.split_once("`pingward validators reopen "));
+            let (_, set) = advice.unwrap_or_else(|| panic!("seed {}: no advice in {failure:?}", self.seed));
+            named.insert(set.trim_end_matches('`').parse::<SetName>().unwrap());
+        }
+
+        for name in &named {
+            let set = SetId { genesis: name.genesis.unwrap(), version: name.version };
+            self.operate(Operation::ReopenSet { set, until_ms: None });
+        }
+        named.len()
+    }
+
+    /// Even all keys of an open or reopened set can sign nothing after the end of their incarnation.
+    fn check_ends(&self) {
+        let directory = self.directory();
+        let real = StatementTree::of(&self.state).statement;
+        for earlier in self.state.validators.earlier_sets() {
+            let cluster = ClusterId { genesis: earlier.genesis, ..real.cluster.clone() };
+            let time_ms = earlier.end.unwrap().time_ms + 1;
+            let newest = earlier.sets.last().unwrap().0;
+
+            for (version, keys) in earlier.sets.iter().filter(|it| it.0 == newest || earlier.is_reopened(it.0)) {
+                let forged = Statement { cluster: cluster.clone(), time_ms, set_version: *version, ..real.clone() };
+                let (_, proof) = self.sign_statement(forged, &keys.iter().copied().collect());
+                let refusal = proof.verify(&directory).unwrap_err();
+                assert!(refusal.message.contains("proves no time after"), "seed {}: {}", self.seed, refusal.message);
+            }
+        }
+    }
+
+    fn seal_new_batch(&mut self) {
+        self.now_ms += 1_000;
+        self.order();
+        self.seal_any_batch();
     }
 
     /// All forgeries that these keys can make in the name of a set.
@@ -344,6 +460,7 @@ fn every_real_proof_verifies_and_no_minority_makes_a_later_one() {
             }
             if step % 40 == 0 {
                 cluster.check_real_proofs(seed);
+                cluster.check_ends();
             }
         }
         real += cluster.real.len();
@@ -377,4 +494,53 @@ fn an_ended_set_cannot_move_a_proof_to_another_time_or_batch() {
 
     let postdated = Statement { time_ms: statement.time_ms + 1, ..statement };
     assert!(refusal(cluster.sign_statement(postdated, &signers).1).unwrap().ends_with("never sealed this time"));
+}
+
+#[test]
+fn only_an_old_disk_without_hellos_needs_a_reopening() {
+    let cases = [(Mishap::OldDisk, 0), (Mishap::OldDiskWithoutHellos, 1), (Mishap::UncommittedChange(3), 0)];
+    for (mishap, reopened) in cases {
+        let mut cluster = Cluster::new(0, FeatureLevel::NEWEST);
+        cluster.seal_new_batch();
+        cluster.backup = Some(cluster.state.clone());
+        cluster.seal_new_batch();
+        cluster.toggle_validator(2);
+        cluster.seal_new_batch();
+
+        assert_eq!(cluster.restore(mishap), reopened, "{mishap:?}");
+        cluster.check_real_proofs(0);
+        cluster.check_ends();
+    }
+}
+
+#[test]
+fn an_open_set_proves_no_time_after_the_end_until_an_admin_moves_it() {
+    let mut cluster = Cluster::new(0, FeatureLevel::NEWEST);
+    cluster.order();
+    let records: Vec<Record> = cluster.state.contents[&1].records.iter().map(|it| it.record.clone()).collect();
+    let attestation = cluster.state.attestation(&cluster.state.batches[&1], &vec![0; records.len()]).unwrap();
+    let signers = cluster.state.validators.keys();
+    cluster.backup = Some(cluster.state.clone());
+    cluster.restore(Mishap::Nothing);
+
+    let end_ms = cluster.state.validators.restore_end.unwrap().time_ms;
+    let [at_end, too_late, without_times] = [(end_ms, Some(0)), (end_ms + 1, Some(0)), (end_ms + 1, None)]
+        .map(|(ms, skew_ms)| record_proof(certify(attestation.clone(), &signers, ms, skew_ms), ms, records.clone()));
+    let directory = cluster.directory();
+    assert!(at_end.verify(&directory).is_ok() && without_times.verify(&directory).is_ok());
+    let hint = too_late.verify(&directory).unwrap_err().hint.unwrap();
+    assert!(hint.starts_with("do not trust it") && hint.contains("--until"), "{hint}");
+
+    let set = SetId { genesis: attestation.cluster.genesis, version: 1 };
+    cluster.operate(Operation::ReopenSet { set, until_ms: Some(end_ms + 1) });
+    assert!(too_late.verify(&cluster.directory()).is_ok());
+}
+
+#[test]
+fn older_keys_ask_for_newer_ones_that_confirm_a_set() {
+    let mut cluster = Cluster::new(0, FeatureLevel::NEWEST);
+    let older = cluster.directory();
+    cluster.toggle_validator(2);
+    cluster.seal_new_batch();
+    assert!(cluster.real[0].verify(&older).unwrap_err().hint.unwrap().contains("newer keys must confirm"));
 }

@@ -146,7 +146,13 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
     keys.ancestors.push(cluster().to_string());
     assert!(verify_record(&record, Some(&keys)).unwrap_err().message.contains("no set of version 2"));
     let sets = std::mem::take(&mut keys.validators.sets);
-    keys.validators.earlier.push(EarlierEntry { cluster: cluster().to_string(), sets, tenures: Vec::new() });
+    keys.validators.earlier.push(EarlierEntry {
+        cluster: cluster().to_string(),
+        sets,
+        tenures: Vec::new(),
+        end: None,
+        reopened: Vec::new(),
+    });
     verify_record(&record, Some(&keys)).unwrap();
 
     // After the restore of an older backup, the record's incarnation is no ancestor.

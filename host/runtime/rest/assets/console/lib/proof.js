@@ -120,6 +120,7 @@ function checkSignatures({ record }) {
 }
 
 const NO_KEYS = "The validators' keys are not available, so the signers are unknown.";
+const UNCONFIRMED = "Do not trust this record yet: newer keys must confirm it.";
 
 const isWithin = (span, number) =>
   span != null && span.first <= number && (number <= span.last || span.last === Number.MAX_SAFE_INTEGER);
@@ -132,7 +133,16 @@ function checkTenure({ certificate, ordered_ms }, tenure) {
     [first_sequence, first_sequence + size - 1].every((sequence) => isWithin(tenure.records, sequence)) &&
       isWithin(tenure.batches, batch) &&
       signedTimes.every((ms) => isWithin(tenure.times_ms, ms)),
-    `The set ${set_version} of validators has ended, and it never sealed this record.`,
+    `The set ${set_version} of validators has ended, and it never sealed this record. ` +
+      "Do not trust it. A super on an old disk can also cause this.",
+  );
+}
+
+/** Checks that a record of an earlier incarnation is not dated after its end. A certificate without times proves no date. */
+function checkEnd({ certificate, ordered_ms }, endMs) {
+  ensure(
+    !certificate.times?.length || ordered_ms <= endMs,
+    `The set ${certificate.set_version} of validators is from before a restore, and proves no time after ${time(endMs)}.`,
   );
 }
 
@@ -142,10 +152,11 @@ function setOf(record, directory) {
   const { validators } = directory;
   const incarnation =
     directory.cluster === cluster ? validators : validators.earlier?.find((old) => old.cluster === cluster);
-  ensure(incarnation, "The keys belong to another cluster.");
+  ensure(incarnation, `The keys belong to another cluster, or are from before a restore. ${UNCONFIRMED}`);
   const set = incarnation.sets.find(({ version }) => version === set_version);
-  ensure(set, `The keys have no set of version ${set_version}. They may be too old.`);
+  ensure(set, `The keys have no set of version ${set_version}. ${UNCONFIRMED}`);
   ensure(set.withdrawn_ms == null, `An admin has withdrawn the set ${set_version} of validators.`);
+  if (incarnation.end) checkEnd(record, incarnation.end.time_ms);
   const ended = incarnation.tenures?.find(({ sets }) => isWithin(sets, set_version));
   if (ended) checkTenure(record, ended.tenure);
   return { keys: set.keys, isPresent: incarnation === validators && set_version === validators.version };

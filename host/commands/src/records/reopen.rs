@@ -1,0 +1,99 @@
+//! `validators reopen`: makes proofs valid again that a restore has left outside the limits of their set.
+
+use api::directory::{KnownSet, SetName};
+use api::request::ReopenSetBody;
+use api::view::Changed;
+use clap::Args;
+use http::Method;
+use kernel::records::tenure::Tenure;
+
+use super::sets::{NEW_KEYS_ADVICE, find_set, read_directory, sets_text};
+use crate::failure::Failure;
+use crate::options::confirm::ConfirmOptions;
+use crate::options::connection::ConnectionOptions;
+use crate::options::values::{optional_reason, time_ms};
+use crate::text::time;
+
+/// Lift the tenure of a set from before a restore, or move its end
+///
+/// A super on an old disk can end a set too early, so that `pingward verify` refuses real records and statements. A
+/// reopened set counts for any number and round, up to the end that the restore has given to its incarnation. Its keys
+/// can then also forge such proofs. Only `pingward validators withdraw` ends that trust.
+///
+/// Afterwards, give the new output of `pingward validators keys` to everybody who verifies records.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pingward validators reopen 5d41402abc4b2a76b9719d911017c592:1 --reason 'an old disk'
+  pingward validators reopen 5d41402abc4b2a76b9719d911017c592:2 --until 2027-01-31T22:00Z")]
+pub struct ReopenSet {
+    /// The set, as `pingward validators sets` names it
+    #[arg(value_name = "SET")]
+    set: SetName,
+    /// Also move the end for all sets of that incarnation to this time, such as 2027-01-31T22:00Z
+    #[arg(long, value_name = "TIME", value_parser = time_ms)]
+    until: Option<u64>,
+    /// Reason for the change log
+    #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
+    reason: String,
+    #[command(flatten)]
+    confirm: ConfirmOptions,
+    #[command(flatten)]
+    connection: ConnectionOptions,
+}
+
+impl ReopenSet {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let api = self.connection.operator_api()?;
+        let directory = read_directory(&api).await?;
+        let set = find_set(&directory, self.set)?;
+        let end_ms = new_end_ms(&set, self.until)?;
+
+        self.confirm.preview(self.connection.output, &sets_text(&[set]))?;
+        if let Some(question) = question(&set, end_ms) {
+            self.confirm.ask(&question)?;
+        }
+
+        let body = ReopenSetBody { set: set.name.to_string(), until_ms: self.until, reason: self.reason };
+        let answer = api.send(Method::POST, "/v1/validators/sets/reopen", &body).await?;
+        self.connection.output.show(&answer, |answer: &Changed| match answer.changed {
+            0 => format!("nothing changed: the set {} is open until {} already\n", set.name, time(end_ms)),
+            _ => format!("the set {} is open until {}; {NEW_KEYS_ADVICE}\n", set.name, time(end_ms)),
+        })
+    }
+}
+
+/// The end of the set's incarnation after the command. Fails if the set cannot be reopened.
+fn new_end_ms(set: &KnownSet<'_>, until_ms: Option<u64>) -> Result<u64, Failure> {
+    let name = set.name;
+    if name.genesis.is_none() {
+        return Err(Failure::new(
+            format!("the set {name} belongs to the current incarnation, and cannot be reopened"),
+            "name a set from before a restore as GENESIS:VERSION; if a super ran on an old disk, restore the cluster first",
+        ));
+    }
+    if set.is_withdrawn() {
+        let hint = format!("first run `pingward validators withdraw {name} --undo --reason TEXT`");
+        return Err(Failure::new(format!("the set {name} is withdrawn"), hint));
+    }
+
+    until_ms.or(set.end_ms).ok_or_else(|| {
+        let hint = "add --until with a time after its last real proof, such as the day after the restore";
+        Failure::new(format!("the incarnation of the set {name} has no end, so the set could sign for ever"), hint)
+    })
+}
+
+/// `None` if nothing would change.
+fn question(set: &KnownSet<'_>, end_ms: u64) -> Option<String> {
+    let end = time(end_ms);
+    let mut effects = Vec::new();
+    if set.tenure.is_some_and(|tenure| tenure != Tenure::UNLIMITED) {
+        effects.push(format!("The keys of this set can then prove any record or statement dated up to {end}."));
+    }
+    if set.end_ms.is_some_and(|old_ms| old_ms < end_ms) {
+        effects.push(format!("All sets of its incarnation can then prove times up to {end}."));
+    } else if set.end_ms != Some(end_ms) {
+        effects.push(format!("All proofs of its incarnation that are dated after {end} become invalid."));
+    }
+
+    if effects.is_empty() { None } else { Some(format!("{} Reopen the set {}?", effects.join(" "), set.name)) }
+}
