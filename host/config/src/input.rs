@@ -3,18 +3,20 @@
 //! Invariant: all of them pass through [`Limited`], which fails at the first byte over a limit. The limit applies to
 //! what is read, because the size of a pipe or a device is unknown.
 
-use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::Path;
 
-use kernel::base::text::{DecodeError, decode};
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
+use kernel::base::text::DecodeError;
 
-/// Text is decoded in pieces of this size. It is even, so that no piece ends within a unit of UTF-16.
-const PIECE_BYTES: u64 = 64 << 10;
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
-const UTF16_LE_MARK: &[u8] = b"\xff\xfe";
-const UTF16_BE_MARK: &[u8] = b"\xfe\xff";
+/// Text is decoded in pieces of this size.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// The first line that is not text, from 1.
+#[derive(Debug, thiserror::Error)]
+#[error("line {0} is not UTF-8")]
+struct MalformedLine(usize);
 
 /// A reader that fails if its source has more bytes than a limit. [`is_too_large`] recognises that error.
 #[derive(Debug)]
@@ -84,7 +86,7 @@ pub fn is_too_large(error: &io::Error) -> bool {
 
 /// How to fix the file, if reading failed because it is not text.
 pub fn text_hint(error: &io::Error) -> Option<&'static str> {
-    error.get_ref()?.downcast_ref::<DecodeError>().map(DecodeError::hint)
+    error.get_ref()?.is::<MalformedLine>().then_some(DecodeError.hint())
 }
 
 /// Opens a file, pipe or device. A file over the limit is rejected without reading it.
@@ -123,22 +125,21 @@ pub fn read_line(source: &mut impl BufRead, max_bytes: u64) -> io::Result<String
 #[derive(Debug)]
 pub struct TextPieces<R> {
     source: Limited<R>,
-    /// The start of the next piece: a byte-order mark, and a character that may be incomplete. `None` after the end.
-    start: Option<Vec<u8>>,
-    /// Number of line ends in the earlier pieces.
+    /// It switches to UTF-16 at a byte-order mark. `None` after the end or an error.
+    decoder: Option<Decoder>,
+    /// Number of line ends so far.
     lines: usize,
     is_lossy: bool,
 }
 
 impl<R: Read> TextPieces<R> {
-    pub const fn new(source: Limited<R>) -> Self {
-        Self { source, start: Some(Vec::new()), lines: 0, is_lossy: false }
+    pub fn new(source: Limited<R>) -> Self {
+        Self { source, decoder: Some(UTF_8.new_decoder()), lines: 0, is_lossy: false }
     }
 
-    /// Like [`Self::new`], but replaces bytes that are not text, for a reader that continues past damage. Compressed
-    /// data and other formats are still rejected.
-    pub const fn lossy(source: Limited<R>) -> Self {
-        Self { source, start: Some(Vec::new()), lines: 0, is_lossy: true }
+    /// Like [`Self::new`], but replaces bytes that are not text, for a reader that reports damage and continues.
+    pub fn lossy(source: Limited<R>) -> Self {
+        Self { is_lossy: true, ..Self::new(source) }
     }
 
     /// See [`Limited::restart`].
@@ -146,21 +147,27 @@ impl<R: Read> TextPieces<R> {
         self.source.restart();
     }
 
-    fn read_piece(&mut self, mut bytes: Vec<u8>) -> io::Result<String> {
-        let is_last = (self.source.by_ref().take(PIECE_BYTES).read_to_end(&mut bytes)? as u64) < PIECE_BYTES;
-        let next_start = (!is_last).then(|| split_last_character(&mut bytes));
+    fn read_piece(&mut self, mut decoder: Decoder) -> io::Result<String> {
+        let mut bytes = Vec::new();
+        let is_last = self.source.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut bytes)? < PIECE_BYTES;
 
-        let decoded = if self.is_lossy { decode_lossy(&bytes) } else { decode(&bytes) };
-        let text = decoded.map_err(|mut error| {
-            if let DecodeError::NotUtf8 { line } = &mut error {
-                *line += self.lines;
+        // The decoder writes only into spare capacity, so it must have enough for the whole piece.
+        let capacity = decoder.max_utf8_buffer_length(bytes.len()).ok_or(ErrorKind::OutOfMemory)?;
+        let mut text = String::with_capacity(capacity);
+        if self.is_lossy {
+            let _ = decoder.decode_to_string(&bytes, &mut text, is_last);
+        } else {
+            let (result, _) = decoder.decode_to_string_without_replacement(&bytes, &mut text, is_last);
+            // UTF-16 without its mark passes for UTF-8 with zeros.
+            let zero = text.find('\0');
+            self.lines += text.get(..zero.unwrap_or(text.len())).unwrap_or_default().matches('\n').count();
+            if result != DecoderResult::InputEmpty || zero.is_some() {
+                return Err(io::Error::new(ErrorKind::InvalidData, MalformedLine(self.lines + 1)));
             }
-            io::Error::new(ErrorKind::InvalidData, error)
-        })?;
+        }
 
-        self.lines += text.matches('\n').count();
-        self.start = next_start;
-        Ok(text.into_owned())
+        self.decoder = (!is_last).then_some(decoder);
+        Ok(text)
     }
 }
 
@@ -168,44 +175,9 @@ impl<R: Read> Iterator for TextPieces<R> {
     type Item = io::Result<String>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let start = self.start.take()?;
-        Some(self.read_piece(start))
+        let decoder = self.decoder.take()?;
+        Some(self.read_piece(decoder))
     }
-}
-
-fn decode_lossy(bytes: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
-    match decode(bytes) {
-        Err(DecodeError::NotUtf8 { .. } | DecodeError::BrokenUtf16 | DecodeError::ZeroBytes) => {}
-        decoded => return decoded,
-    }
-
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, half) = rest.as_chunks();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        Cow::Owned(String::from_utf16_lossy(&units) + &"\u{fffd}".repeat(half.len()))
-    };
-    if let Some(rest) = bytes.strip_prefix(UTF16_LE_MARK) {
-        return Ok(utf16(rest, u16::from_le_bytes));
-    }
-    if let Some(rest) = bytes.strip_prefix(UTF16_BE_MARK) {
-        return Ok(utf16(rest, u16::from_be_bytes));
-    }
-    Ok(String::from_utf8_lossy(bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes)))
-}
-
-/// Removes the last character of a piece if it may be incomplete. Returns it behind the mark of the piece's encoding.
-fn split_last_character(bytes: &mut Vec<u8>) -> Vec<u8> {
-    let mut last_bytes = bytes.iter().rev().take(4);
-    let surrogate_bytes = |high: Option<&u8>| if matches!(high, Some(0xd8..=0xdb)) { 2 } else { 0 };
-    let (mark, length) = if bytes.starts_with(UTF16_LE_MARK) {
-        (UTF16_LE_MARK, surrogate_bytes(last_bytes.next()))
-    } else if bytes.starts_with(UTF16_BE_MARK) {
-        (UTF16_BE_MARK, surrogate_bytes(last_bytes.nth(1)))
-    } else {
-        (UTF8_MARK, last_bytes.position(|byte| byte & 0xc0 != 0x80).map_or(0, |at| at + 1))
-    };
-
-    [mark, &bytes.split_off(bytes.len() - length)].concat()
 }
 
 #[cfg(test)]
@@ -262,5 +234,14 @@ mod tests {
 
         let late = [b"line\n".repeat(30_000), b"M\xfcller".to_vec()].concat();
         assert_eq!(text_of(&late).unwrap_err().to_string(), "line 30001 is not UTF-8");
+    }
+
+    #[test]
+    fn malformed_text_is_rejected_with_its_line() {
+        for bytes in [b"a\nM\xfcller\n".as_slice(), b"a\nb\xc3", b"a\nb\0\n", b"\xff\xfe\n\0a", b"\xff\xfe\n\0\0\xd8"] {
+            let error = text_of(bytes).unwrap_err();
+            assert_eq!(error.to_string(), "line 2 is not UTF-8", "{bytes:?}");
+            assert_eq!(text_hint(&error), Some("save it as UTF-8"));
+        }
     }
 }

@@ -7,7 +7,6 @@ use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::json_input::JsonInputError;
 use crate::value::json_value;
 
 /// Why a text is not a valid policy config.
@@ -109,7 +108,7 @@ fn parse_json(json: &str) -> Result<Value, JsonError> {
     if json.len() > 4 * CONFIG_BYTES {
         return Err(JsonError::TooLong(json.len()));
     }
-    serde_json::from_str(json).map_err(|error| JsonError::Syntax(JsonInputError::new(json, &error).to_string()))
+    serde_json::from_str(json).map_err(|error| JsonError::Syntax(error.to_string()))
 }
 
 fn checked_text(config: &Value) -> Result<String, JsonError> {

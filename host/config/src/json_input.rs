@@ -1,19 +1,13 @@
-//! Explains why JSON that people send is invalid.
-//!
-//! Shells, word processors and chats change quotes. The parser's error does not name that cause, so [`JsonInputError`]
-//! shows the beginning of the text as it arrived, and how to send it instead.
+//! Reads the JSON objects that people send.
 
 use std::fmt;
 
 use kernel::base::plain;
-use kernel::base::text::{decode, lookalike_in_line};
+use kernel::base::text::decode;
 use serde::de::DeserializeOwned;
 
-/// Maximum number of characters that an error shows of the text.
-const SHOWN_CHARS: usize = 40;
-
-const QUOTES_CHANGED: &str = "JSON has straight double quotes around names and text, but some shells remove or add \
-                              quotes: save the JSON to a file, and send that";
+/// How much an error shows of a text that is no object.
+const SHOWN_BYTES: usize = 40;
 
 /// Why a text is not the expected JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,43 +25,6 @@ impl fmt::Display for JsonInputError {
     }
 }
 
-impl JsonInputError {
-    /// Explains an error of the parser. Only syntax errors get a hint: in valid JSON, the parser's message names the
-    /// field.
-    pub fn new(text: &str, error: &serde_json::Error) -> Self {
-        if error.is_data() {
-            return Self { message: error.to_string(), hint: None };
-        }
-
-        let line_start: usize = text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
-        let hint = match lookalike_in_line(text, line_start) {
-            Some(found) => Some(format!("the text has {found}: {}", found.hint())),
-            None => syntax_hint(text, line_start + error.column().saturating_sub(1), error).map(Into::into),
-        };
-        Self { message: format!("{error}; the text begins with `{}`", beginning(text)), hint }
-    }
-}
-
-/// The likely cause of a syntax error at this byte.
-fn syntax_hint(text: &str, position: usize, error: &serde_json::Error) -> Option<&'static str> {
-    let (before, rest) = text.split_at_checked(position).unwrap_or((text, ""));
-    // A shell removes quotes, escapes or doubles them, or ends an argument at a space. Arguments have one line.
-    let may_be_from_shell = !text.contains('\n')
-        && (!text.contains(['"', '\'']) || rest.starts_with('\\') || before.ends_with("\"\"") || error.is_eof());
-
-    if rest.starts_with(['}', ']']) && before.trim_end().ends_with(',') {
-        Some("JSON has no comma after the last item: delete it")
-    } else if ["//", "/*", "#"].iter().any(|mark| rest.starts_with(mark)) {
-        Some("JSON has no comments: delete this one")
-    } else if may_be_from_shell {
-        Some(QUOTES_CHANGED)
-    } else if rest.starts_with(|first: char| first == '\'' || first.is_alphabetic()) {
-        Some("JSON has straight double quotes around names and text")
-    } else {
-        None
-    }
-}
-
 /// Reads a JSON object. Other values are rejected: serde would also accept an array of the fields' values, in an order
 /// that the client had to guess. Text without content counts as `{}`.
 pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonInputError> {
@@ -78,24 +35,11 @@ pub fn parse_object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, JsonInputErr
         _ => &text,
     };
 
-    let hint = match text.trim_start().chars().next() {
-        Some('{') => return serde_json::from_str(text).map_err(|error| JsonInputError::new(text, &error)),
-        Some('\'') => Some("cmd.exe does not remove single quotes: save the JSON to a file, and send that"),
-        Some('"') if text.contains('{') => Some("the JSON is within quotes: send it without them"),
-        Some(first) if first.is_ascii_alphabetic() && text.contains('=') => {
-            Some("this is a form: send JSON, such as {\"reason\": \"...\"}")
-        }
-        Some(_) | None => None,
-    };
-    let message = format!("expected a JSON object, got `{}`", beginning(text));
-    Err(JsonInputError { message, hint: hint.map(Into::into) })
-}
-
-/// The first characters of a text, on one line.
-fn beginning(text: &str) -> String {
-    let text = text.trim();
-    let end = if text.chars().count() > SHOWN_CHARS { "…" } else { "" };
-    plain::line(&text.chars().take(SHOWN_CHARS).collect::<String>()).into_owned() + end
+    if !text.trim_start().starts_with('{') {
+        let message = format!("expected a JSON object, got `{}`", plain::shortened(text.trim(), SHOWN_BYTES));
+        return Err(JsonInputError { message, hint: None });
+    }
+    serde_json::from_str(text).map_err(|error| JsonInputError { message: error.to_string(), hint: None })
 }
 
 #[cfg(test)]
@@ -121,53 +65,17 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_file_is_not_blamed_on_a_shell() {
-        for (text, hint) in [
-            ("{\"reason\": \"x\",}", Some("JSON has no comma after the last item: delete it")),
-            ("{\n  \"reason\": \"x\",\n}\n", Some("JSON has no comma after the last item: delete it")),
-            ("{\n  // why\n  \"reason\": \"x\"\n}\n", Some("JSON has no comments: delete this one")),
-            ("{\"reason\": \"x\" # why\n}", Some("JSON has no comments: delete this one")),
-            ("{reason: \"x\"}\n", Some("JSON has straight double quotes around names and text")),
-            ("{\"reason\" \"x\"}", None),
+    fn an_error_says_what_is_wrong_and_where() {
+        for (body, message) in [
+            (b"'{reason:they".as_slice(), "expected a JSON object, got `'{reason:they`"),
+            (b"[1]", "expected a JSON object, got `[1]`"),
+            (b"{reason:they}", "key must be a string at line 1 column 2"),
+            (b"{\n  \"reason\": \"x\",\n}\n", "trailing comma at line 3 column 1"),
+            (b"{\"reasons\":1}", "unknown field `reasons`"),
+            (b"\x1f\x8b\x08", "this is not text in UTF-8; save it as UTF-8"),
         ] {
-            assert_eq!(parse_object::<Body>(text.as_bytes()).unwrap_err().hint.as_deref(), hint, "{text}");
+            let error = parse_object::<Body>(body).unwrap_err().to_string();
+            assert!(error.starts_with(message), "{error}");
         }
-    }
-
-    #[test]
-    fn a_body_that_a_shell_changed_is_shown_with_the_fix() {
-        for (body, message, hint) in [
-            ("'{reason:they", "expected a JSON object, got `'{reason:they`", "cmd.exe"),
-            (
-                "{reason:they}",
-                "key must be a string at line 1 column 2; the text begins with `{reason:they}`",
-                "to a file",
-            ),
-            (
-                "{“reason”:1}",
-                "key must be a string at line 1 column 2; the text begins with `{“reason”:1}`",
-                "curly quote “",
-            ),
-            (
-                "{'reason':1}",
-                "key must be a string at line 1 column 2; the text begins with `{'reason':1}`",
-                "double quotes",
-            ),
-            ("\"{\\\"reason\\\":1}\"", "expected a JSON object, got `\"{\\\"reason\\\":1}\"`", "within quotes"),
-            ("reason=they", "expected a JSON object, got `reason=they`", "form"),
-        ] {
-            let error = parse_object::<Body>(body.as_bytes()).unwrap_err();
-            assert_eq!(error.message, message);
-            assert!(error.hint.as_ref().unwrap().contains(hint), "{error}");
-        }
-
-        let gzip = parse_object::<Body>(b"\x1f\x8b\x08").unwrap_err();
-        assert_eq!(gzip.to_string(), "this is compressed with gzip, not text; decompress it first");
-
-        let unknown = parse_object::<Body>(b"{\"reasons\":1}").unwrap_err();
-        assert!(unknown.message.starts_with("unknown field `reasons`") && unknown.hint.is_none(), "{unknown}");
-
-        let list = parse_object::<Body>(format!("[{}]", "1,".repeat(40)).as_bytes()).unwrap_err();
-        assert!(list.message.ends_with("1…`") && list.hint.is_none(), "{list}");
     }
 }

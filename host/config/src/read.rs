@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use kernel::base::text::lookalike_in_line;
 use kernel::nearest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -91,17 +90,11 @@ impl Values {
         self.has_syntax_error = !errors.is_empty();
 
         for error in errors {
-            let mut span = error.span().unwrap_or(source.len()..source.len());
-            let mut message = format!("this is not TOML: {}", error.message());
+            let span = error.span().unwrap_or(source.len()..source.len());
+            let message = format!("this is not TOML: {}", error.message());
             let mut hint = String::new();
             if error.message() == "duplicate key" {
                 hint = "the file has this section or key already; make the change there".into();
-            }
-            // The parser's message does not name a character that looks like a space or a straight quote.
-            if let Some(found) = lookalike_in_line(source, span.start) {
-                span = found.at..found.at + found.found.len_utf8();
-                message = format!("{found} is only allowed within quotes");
-                hint = found.hint().into();
             }
 
             let problem = ConfigProblem { location: SourceLocation::of(path, source, &span), message, hint };

@@ -201,7 +201,7 @@ fn long_lines_and_other_data_are_rejected() {
     assert_rejected(&open_quote, "", "the row has more than", "quote");
     assert_rejected(&format!("{{\"status\":\"{long}"), "", "a value has more than", "8 MiB");
     let endless = read(Path::new("/dev/zero"), &TraceOptions::default(), &RoundFilter::default()).unwrap_err();
-    assert!(endless.message.contains("no text"), "{endless}");
+    assert!(endless.message.contains("line 1 is not UTF-8"), "{endless}");
 }
 
 #[test]

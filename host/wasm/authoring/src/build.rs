@@ -14,7 +14,7 @@ use std::{fs, io};
 
 use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::base::text::{decode, lookalike_in_line};
+use kernel::base::text::decode;
 use kernel::policies::interface::Slot;
 use policy::contract;
 use serde::de::DeserializeOwned;
@@ -301,9 +301,7 @@ pub(crate) fn read(path: &Path) -> Result<String, BuildError> {
 fn parse_toml<T: DeserializeOwned>(dir: &Path, name: &str) -> Result<T, BuildError> {
     let text = read(&dir.join(name))?;
     toml::from_str(&text).map_err(|error| {
-        let found = error.span().and_then(|span| lookalike_in_line(&text, span.start));
-        let cause = found.map(|found| format!("\nthe line has {found}: {}", found.hint())).unwrap_or_default();
-        let reason = format!("{name}: {}{cause}", error.to_string().trim_end());
+        let reason = format!("{name}: {}", error.to_string().trim_end());
         BuildError::Manifest { dir: dir.to_path_buf(), reason }
     })
 }

@@ -5,7 +5,6 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use kernel::base::text::lookalike_in_line;
 use kernel::members::labels::{LabelError, Labels};
 use kernel::nearest;
 use serde::de::value::{
@@ -393,16 +392,6 @@ impl Source {
 pub(super) fn read(text: &str) -> Result<(Source, File), CaseError> {
     let source = Source(text.into());
     let file = toml::from_str(text).map_err(|error| {
-        let at = error.span().map_or(0, |span| span.start);
-        // The parser's message does not name a character that looks like a space or a straight quote.
-        if let Some(found) = lookalike_in_line(text, at).filter(|_| text.parse::<toml::Table>().is_err()) {
-            return CaseError::File {
-                position: Some(source.position(found.at)),
-                message: format!("{found} is only allowed within quotes"),
-                hint: Some(found.hint().into()),
-            };
-        }
-
         let message = error.message().trim().replace('\n', "; ");
         let hint = suggestion(&message);
         CaseError::File { position: error.span().map(|span| source.position(span.start)), message, hint }

@@ -132,7 +132,6 @@ fn errors_have_line_column_and_suggestion() {
     let head = "[[case]]\nname = \"c\"\n";
     for (text, position, hint, expected) in [
         ("expct.strikes = [0]", (3, 1), Some("did you mean `expect`?"), "unknown field `expct`"),
-        ("rounds =\u{a0}[\"+\"]", (3, 9), Some("replace it with a normal space"), "a no-break space (U+00A0)"),
         ("rounds = [\"+\"]\nstart.agee = 1\nexpect.strikes = [0]", (4, 7), Some("did you mean `age`?"), "`agee`"),
         ("rounds = [\"+\"]\nstart.age = \"old\"\nexpect.strikes = [0]", (4, 13), None, "or a list with one for each"),
         ("rounds = [\"+\"]\nstart.strikes = 70000\nexpect.strikes = [0]", (4, 17), None, "70000"),

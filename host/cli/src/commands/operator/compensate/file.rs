@@ -8,7 +8,6 @@ use commands::files::read_text;
 use commands::spreadsheet::{LineError, Table, whole_number};
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
-use kernel::base::text::lookalike_in_line;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -142,11 +141,7 @@ fn line_of(text: &str, at: usize) -> usize {
 
 fn syntax_problem(text: &str, error: &toml::de::Error) -> Problem {
     let at = error.span().map_or(0, |span| span.start);
-    let message = match lookalike_in_line(text, at) {
-        Some(found) => format!("{found} is only allowed within quotes: {}", found.hint()),
-        None => error.message().into(),
-    };
-    Problem::new(line_of(text, at), message)
+    Problem::new(line_of(text, at), error.message())
 }
 
 fn read_toml_line(text: &str, item: &Spanned<DeValue<'_>>) -> Result<Line, Problem> {
@@ -261,12 +256,9 @@ mod tests {
         assert!(failure.message.contains("lines.csv:1: points `12,500` can be 12500 or a fraction"), "{failure}");
         assert!(failure.message.contains("lines.csv:2: this line begins with `#`"), "{failure}");
 
-        std::fs::write(&file, b"PK\x03\x04").unwrap();
-        assert!(read(&file).unwrap_err().hint.unwrap().contains("CSV"));
-
-        let curly = from_toml("[[line]]\nnode = “a”\n").unwrap_err();
-        let expected = "a curly quote “ (U+201C) is only allowed within quotes: replace it with the straight quote \"";
-        assert_eq!(curly, [Problem::new(2, expected)]);
+        std::fs::write(&file, b"PK\x03\x04\x14\0").unwrap();
+        assert_eq!(read(&file).unwrap_err().hint.unwrap(), "save it as UTF-8");
+        assert_eq!(from_toml("[[line]]\nnode = “a”\n").unwrap_err()[0].line, 2);
     }
 
     #[test]
