@@ -2,12 +2,22 @@
 //! lists and objects. The host hashes this form and passes it to the component. So equal configs have equal bytes and
 //! identify the same policy.
 
+use std::fmt;
+
 use kernel::base::limits::CONFIG_BYTES;
+use kernel::base::plain;
+use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::problem::line_and_column;
 use crate::value::json_value;
+
+/// Below this size, a float is exact enough to show which whole number was written.
+const EXACT_FLOATS: f64 = 1e15;
+/// How much of a key a message shows.
+const KEY_BYTES: usize = 60;
 
 /// Why a text is not a valid policy config.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,6 +25,11 @@ pub enum JsonError {
     /// Invalid JSON.
     #[error("this is not JSON: {0}")]
     Syntax(String),
+    /// The parser's message, with the key and its position.
+    #[error("{0}")]
+    RepeatedKey(String),
+    #[error("the config is empty; write {{}} for a config without keys")]
+    Empty,
     #[error("this is not TOML: {0}")]
     Toml(String),
     /// A value of TOML that policies do not get, in words.
@@ -47,6 +62,10 @@ pub struct ConfigInput(Value);
 impl ConfigInput {
     /// Reads JSON, or TOML as in `node.toml`: a table in braces, or its lines.
     pub fn parse(text: &str) -> Result<Self, JsonError> {
+        // An empty text is valid TOML, but more likely the output of a command that failed.
+        if text.trim().is_empty() {
+            return Err(JsonError::Empty);
+        }
         match Self::from_json(text) {
             Err(JsonError::Syntax(why)) => Self::from_json(&toml_as_json(text).ok_or(JsonError::Syntax(why))??),
             read => read,
@@ -79,10 +98,9 @@ impl ConfigInput {
     }
 }
 
-/// `None` if the text is not meant as TOML. An empty file is valid TOML, but more likely a mistake.
-fn toml_as_json(text: &str) -> Option<Result<String, JsonError>> {
-    let text = text.trim();
-    let first_sign = text.find(['=', ':']).and_then(|at| text.get(at..=at));
+/// `None` if the text is not meant as TOML.
+fn toml_as_json(source: &str) -> Option<Result<String, JsonError>> {
+    let text = source.trim();
     let parsed = if text.starts_with('{') {
         DeValue::parse(text)
     } else {
@@ -90,17 +108,31 @@ fn toml_as_json(text: &str) -> Option<Result<String, JsonError>> {
     };
 
     let table = match parsed {
-        Ok(table) if text.contains('=') => table,
-        Err(error) if first_sign == Some("=") => return Some(Err(JsonError::Toml(error.message().into()))),
-        Ok(_) | Err(_) => return None,
+        Ok(table) => table,
+        Err(_) if is_meant_as_json(text) => return None,
+        Err(error) => {
+            let position = position(source, error.span().map_or(text.len(), |span| span.start));
+            return Some(Err(JsonError::Toml(format!("{} {position}", error.message()))));
+        }
     };
 
     let mut problems = Vec::new();
     let json = json_value(&table, &mut problems).to_string();
-    Some(match problems.first() {
-        Some((_, why)) => Err(JsonError::TomlValue(format!("{}; {}", why.message, why.hint))),
-        None => Ok(json),
-    })
+    let Some((span, why)) = problems.first() else { return Some(Ok(json)) };
+    Some(Err(JsonError::TomlValue(format!("{} {}; {}", position(source, span.start), why.message, why.hint))))
+}
+
+/// Decides whose error an invalid text gets: JSON has `:` after its first key, and TOML has `=`.
+fn is_meant_as_json(text: &str) -> bool {
+    let code = text.lines().map(str::trim_start).filter(|line| !line.starts_with('#') && !line.starts_with("//"));
+    let first_sign = code.flat_map(str::chars).find(|c| matches!(c, ':' | '='));
+    first_sign.map_or_else(|| text.starts_with('{'), |sign| sign == ':')
+}
+
+/// The position of a byte of the trimmed text, in the words of the parser of JSON.
+fn position(source: &str, at: usize) -> String {
+    let (line, column) = line_and_column(source, source.len() - source.trim_start().len() + at);
+    format!("at line {line} column {column}")
 }
 
 fn parse_json(json: &str) -> Result<Value, JsonError> {
@@ -108,7 +140,84 @@ fn parse_json(json: &str) -> Result<Value, JsonError> {
     if json.len() > 4 * CONFIG_BYTES {
         return Err(JsonError::TooLong(json.len()));
     }
-    serde_json::from_str(json).map_err(|error| JsonError::Syntax(error.to_string()))
+    match serde_json::from_str(json) {
+        Ok(StrictValue(value)) => Ok(value),
+        Err(error) if error.is_data() => Err(JsonError::RepeatedKey(error.to_string())),
+        Err(error) => Err(JsonError::Syntax(error.to_string())),
+    }
+}
+
+/// Checks that a text is a sequence of JSON values in which no object has a key twice.
+pub fn check_documents(text: &str) -> serde_json::Result<()> {
+    serde_json::Deserializer::from_str(text).into_iter::<StrictValue>().try_for_each(|document| document.map(drop))
+}
+
+/// The value of a number such as `10.0`; `None` if it has a fraction, or may have lost digits.
+pub fn whole_number(number: f64) -> Option<i64> {
+    (number.fract() == 0.0 && number.abs() < EXACT_FLOATS).then_some(number as i64)
+}
+
+/// A value of JSON in which `10.0` is 10. It rejects a repeated key, whose first value serde_json would drop.
+struct StrictValue(Value);
+
+impl<'de> Deserialize<'de> for StrictValue {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_any(StrictVisitor).map(Self)
+    }
+}
+
+struct StrictVisitor;
+
+impl<'de> Visitor<'de> for StrictVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a value of JSON")
+    }
+
+    fn visit_unit<E: de::Error>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E: de::Error>(self, value: bool) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_i64<E: de::Error>(self, value: i64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_u64<E: de::Error>(self, value: u64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_f64<E: de::Error>(self, value: f64) -> Result<Value, E> {
+        Ok(whole_number(value).map_or_else(|| Value::from(value), Value::from))
+    }
+
+    fn visit_str<E: de::Error>(self, value: &str) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let mut list = Vec::new();
+        while let Some(StrictValue(item)) = items.next_element()? {
+            list.push(item);
+        }
+        Ok(Value::Array(list))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        let mut object = Map::new();
+        while let Some(key) = entries.next_key::<String>()? {
+            if object.contains_key(&key) {
+                let key = plain::shortened(&key, KEY_BYTES);
+                return Err(de::Error::custom(format!("the key `{key}` is repeated")));
+            }
+            object.insert(key, entries.next_value::<StrictValue>()?.0);
+        }
+        Ok(Value::Object(object))
+    }
 }
 
 fn checked_text(config: &Value) -> Result<String, JsonError> {
@@ -125,9 +234,7 @@ fn check(path: &str, value: &Value) -> Result<(), JsonError> {
     let unsupported = |found| Err(JsonError::UnsupportedValue { path: path.trim_start_matches('.').into(), found });
     match value {
         Value::Null => unsupported("null"),
-        Value::Number(number) if number.as_i64().is_none() => {
-            unsupported("written with a point or an exponent, or beyond 64 bits")
-        }
+        Value::Number(number) if number.as_i64().is_none() => unsupported("a number with a fraction, or too large"),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
         Value::Array(list) => list.iter().enumerate().try_for_each(|(i, item)| check(&format!("{path}[{i}]"), item)),
         Value::Object(map) => map.iter().try_for_each(|(key, item)| check(&format!("{path}.{key}"), item)),
@@ -192,6 +299,38 @@ mod tests {
         assert!(ConfigInput::parse(r#"{"ban":null}"#).unwrap().whole().is_err());
         for invalid in ["null", "[1]", r#"{"rules":[null]}"#, r#"{"ban":1.5}"#] {
             assert!(ConfigInput::parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn a_whole_number_may_have_a_point() {
+        for text in [r#"{"a":[10.0,-0.0,1e3]}"#, "a = [10.0, -0.0, 1e3]", "{ a = [10.00, 0, 1_000.0] }"] {
+            assert_eq!(canonical(text).unwrap(), r#"{"a":[10,0,1000]}"#, "{text}");
+        }
+        for text in [r#"{"a":9007199254740993.0}"#, "a = 9007199254740993.0", "a = nan", "a = inf", "a = 0.5"] {
+            assert!(canonical(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn toml_with_only_comments_has_no_keys_but_an_empty_text_is_a_mistake() {
+        assert_eq!(canonical("# note: all defaults\n").unwrap(), "{}");
+        assert_eq!(canonical(" \n"), Err(JsonError::Empty));
+    }
+
+    #[test]
+    fn a_mistake_has_its_line_and_column() {
+        for (text, start, position) in [
+            ("{\"a\":[{\"b\":1,\n\"b\":2}]}", "the key `b` is repeated", "at line 2 column "),
+            ("\nb = 1\nb = 2", "this is not TOML: duplicate key", "at line 3 column 1"),
+            ("# note: pay\n\na =\u{a0}10\n", "this is not TOML", "at line 3 column "),
+            ("[[rules]]\npoints 10", "this is not TOML", "at line 2 column "),
+            ("\n{ a = 1.5 }", "the config at", "at line 2 column 7"),
+            ("{\n\"a\": 1,\n}", "this is not JSON: trailing comma", "at line 3 column 1"),
+            ("// a = 1\n{\"a\": 1}", "this is not JSON", "at line 1 column 1"),
+        ] {
+            let error = canonical(text).unwrap_err().to_string();
+            assert!(error.starts_with(start) && error.contains(position), "{text}: {error}");
         }
     }
 

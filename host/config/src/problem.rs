@@ -51,11 +51,12 @@ impl SourceLocation {
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let text = source.get(line_start..).unwrap_or_default().lines().next().unwrap_or_default();
         let end = char_start(source, span.end).min(line_start + text.len()).max(start);
+        let (line, column) = line_and_column(source, start);
 
         Self::Line {
             file: file.to_path_buf(),
-            line: before.matches('\n').count() + 1,
-            column: source.get(line_start..start).unwrap_or_default().chars().count() + 1,
+            line,
+            column,
             text: super::notify::hide_secrets(text, before),
             width: source.get(start..end).unwrap_or_default().chars().count().max(1),
         }
@@ -67,6 +68,12 @@ impl SourceLocation {
             Self::Variable(_) | Self::File(_) => (usize::MAX, 0),
         }
     }
+}
+
+/// The line and the column of a byte, both from 1.
+pub(crate) fn line_and_column(source: &str, at: usize) -> (usize, usize) {
+    let before = source.get(..char_start(source, at)).unwrap_or_default();
+    (before.matches('\n').count() + 1, before.chars().rev().take_while(|c| *c != '\n').count() + 1)
 }
 
 /// The byte offset at which the character that contains the byte `at` starts.

@@ -331,10 +331,13 @@ pub fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> 
             Ok(number) => Ok(number.into()),
             Err(_) => Err(invalid("has a number beyond 64 bits", "use a smaller number")),
         },
-        DeValue::Float(_) => Err(invalid(
-            "has a number with a fraction; policies get whole numbers only",
-            "use a smaller unit, such as basis points",
-        )),
+        DeValue::Float(float) => match float.as_str().parse().ok().and_then(json::whole_number) {
+            Some(number) => Ok(number.into()),
+            None => Err(invalid(
+                "has a number with a fraction; policies get whole numbers only",
+                "use a smaller unit, such as basis points",
+            )),
+        },
         DeValue::Datetime(_) => Err(invalid("has a date", "write it as text, or as a number of ms")),
         DeValue::Array(list) => {
             let items = list.iter().map(|item| json_value(item, problems));

@@ -210,7 +210,7 @@ mod tests {
         std::fs::write(&file, "\u{feff}{ \"a\": 2 }\r\n").unwrap();
         assert_eq!(read_config(file.to_str().unwrap()).unwrap(), r#"{"a":2}"#);
 
-        assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("with a point"));
+        assert!(read_config("{\"a\":1.5}").unwrap_err().message.contains("with a fraction"));
         assert!(read_config("nowhere.json").unwrap_err().message.starts_with("the config cannot be read"));
     }
 }
