@@ -17,10 +17,12 @@ use std::path::Path;
 
 use clap::Args;
 use commands::failure::Failure;
-use commands::files::{read_text, unify_line_ends};
+use commands::files::read_text;
 pub use commands::skipped_lines::SkippedLines;
+use commands::spreadsheet::{ambiguous_weight, begins_with_formula_error, json_without_first_comments, without_fences};
 use kernel::base::text::trim_copied;
 use kernel::checks::service::Endpoint;
+use kernel::members::labels::WEIGHT;
 use kernel::members::list::rows::{InputRow, ListRow, has_unchecked_scheme, intended_place, prepare};
 
 pub use self::columns::names;
@@ -101,20 +103,32 @@ pub struct ListFile {
     pub label_keys: Vec<String>,
     /// The keys for which the last row has no cell, if the file ends within that row.
     pub cut_off_keys: Vec<String>,
+    /// The cell of the last row in which the file ends; `None` if a line end follows that row.
+    pub last_cell: Option<LastCell>,
     /// What the reader has left out besides rows, and how to change that.
     pub notes: Vec<String>,
+}
+
+/// The meaning of a cell that may be cut off.
+#[derive(Debug, PartialEq, Eq)]
+pub enum LastCell {
+    Url,
+    Id,
+    /// With its key.
+    Label(String),
 }
 
 impl ListFile {
     fn of(records: Records, options: &ColumnOptions, chosen_labels: &BTreeSet<String>) -> Result<Self, Failure> {
         let layout = columns::Layout::choose(&records, options, chosen_labels)?;
-        let Records { rows, skipped, mut notes, last_row_columns, .. } = records;
+        let Records { rows, skipped, mut notes, last_row_columns, last_column, .. } = records;
         notes.extend(layout.notes.iter().cloned());
         let mut list = Self { skipped, notes, label_keys: layout.label_keys(), ..Self::default() };
         if let Some(columns) = last_row_columns {
             list.cut_off_keys = layout.keys_from(columns);
         }
 
+        let last_line = rows.last().map(|record| record.line);
         let mut first_cut = None;
         for record in rows {
             let is_active = layout.is_active(&record);
@@ -146,6 +160,9 @@ impl ListFile {
             list.rows.push(InputRow { url: url.into(), id, labels: layout.labels(&record) });
         }
 
+        if list.lines.last().copied() == last_line {
+            list.last_cell = last_column.and_then(|column| layout.meaning(column));
+        }
         if let Some(line) = first_cut {
             list.notes.push(format!(
                 "each URL is cut off at its first variable, as in line {line}; if the service needs that part, write its value"
@@ -172,9 +189,13 @@ impl ListFile {
         self.lines.get(row).copied().unwrap_or_default()
     }
 
-    /// Counts a row that the kernel has skipped. Only the reader can say how to write an international host.
+    /// Counts a row that the kernel has skipped. Only the reader can say how to write an international host, or a weight.
     pub fn add_skipped_row(&self, skipped: &mut SkippedLines, row: usize, code: &str, text: &str) {
-        let hint = self.rows.get(row).filter(|_| code == "bad_url").and_then(|row| ascii_host_hint(&row.url));
+        let hint = self.rows.get(row).and_then(|row| match code {
+            "bad_url" => ascii_host_hint(&row.url),
+            "bad_label" => row.labels.iter().find(|(key, _)| key == WEIGHT).and_then(|(_, it)| ambiguous_weight(it)),
+            _ => None,
+        });
         skipped.add(code, hint.as_deref().unwrap_or(text), self.line(row));
     }
 
@@ -199,8 +220,17 @@ struct Records {
     rows: Vec<Record>,
     /// Number of further columns that a table's last row reaches; `None` if a line end shows that the row is complete.
     last_row_columns: Option<usize>,
+    /// The column of the last row's last cell; `None` if a line end shows that the cell is complete.
+    last_column: Option<Column>,
     skipped: SkippedLines,
     notes: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Column {
+    Url,
+    /// An index in [`Records::columns`].
+    Further(usize),
 }
 
 #[derive(Debug)]
@@ -216,15 +246,7 @@ struct Record {
 }
 
 fn read_records(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
-    let text = unify_line_ends(text);
-    // A list that was copied from a ticket or a chat keeps the fence of its block.
-    let lines: Vec<&str> = text.lines().map(|line| if line.starts_with("```") { "" } else { line }).collect();
-
-    let mut records = read_any_form(&lines.join("\n"), options)?;
-    if text.ends_with('\n') {
-        records.last_row_columns = None;
-    }
-
+    let records = read_any_form(&without_fences(text), options)?;
     if records.rows.iter().all(|record| record.url.is_err()) && Reason::Commented.is_in(&records.skipped) {
         return Err(Failure::new("every URL in the file is commented out", "to read them, add --include-commented"));
     }
@@ -240,7 +262,7 @@ fn read_any_form(text: &str, options: &ReadingOptions) -> Result<Records, Failur
         return Err(Failure::new("this is XML or HTML, and not a list of URLs", hint));
     }
 
-    if let Some(json) = json::without_first_comments(text) {
+    if let Some(json) = json_without_first_comments(text) {
         return json::read(&json, options);
     }
     match table::read(text, options)? {
@@ -256,7 +278,7 @@ fn usable_url<'a>(record: &'a Record, id: Option<&str>, is_active: Option<bool>)
         Ok(url)
     } else if is_active.is_none() {
         Err(Reason::UnknownSwitch)
-    } else if id.is_some_and(lines::begins_with_formula_error) {
+    } else if id.is_some_and(begins_with_formula_error) {
         Err(Reason::FormulaError)
     } else {
         Ok(url)

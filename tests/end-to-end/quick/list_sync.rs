@@ -79,6 +79,32 @@ fn a_later_sync_keeps_the_labels_of_its_list_or_fails() {
 }
 
 #[test]
+fn a_list_that_breaks_off_in_its_last_cell_changes_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let write = |text: &str| std::fs::write(site.folder.join("list.csv"), text).unwrap();
+
+    for (list, text) in [
+        ("urls", "id,url\none,http://127.0.0.1/a/linux"),
+        ("labels", "id,url,country\ntwo,http://127.0.0.1/b,DE"),
+        ("ids", "url,id\nhttp://127.0.0.1/c,three"),
+        ("lines", "http://127.0.0.1/d/linux"),
+    ] {
+        let sync = ["nodes", "sync", "list.csv", "--yes", "--list", list];
+        write(text);
+        site.run_ok(&sync);
+
+        let cut = &text[..text.len() - 1];
+        write(cut);
+        let (code, error) = run_err(&site.folder, &sync);
+        assert!(code == 1 && error.contains("ends within its last cell"), "{list}: {error}");
+
+        write(&format!("{cut}\n"));
+        assert!(!site.run_ok(&sync).contains("nothing changed"), "{list}");
+    }
+}
+
+#[test]
 fn a_spoilt_row_keeps_its_node_and_fails_the_sync_even_if_nobody_reads_the_output() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");

@@ -8,6 +8,8 @@ mod operator;
 mod pool;
 mod read;
 #[cfg(test)]
+mod table_tests;
+#[cfg(test)]
 mod tests;
 
 use std::process::ExitCode;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use commands::failure::Failure;
-use commands::spreadsheet::{key, whole_number};
+use commands::spreadsheet::{key, label_value, whole_number};
 use kernel::base::plain;
 use kernel::members::labels::{LABELS, Labels, WEIGHT};
 
-use super::{ColumnOptions, ReadingOptions, Record, Records};
+use super::{Column, ColumnOptions, LastCell, ReadingOptions, Record, Records};
 
 /// The value of an option that chooses no column.
 pub const NONE: &str = "none";
@@ -188,6 +188,17 @@ impl Layout {
         self.labels.iter().filter(|label| label.column >= column).map(|label| label.key.clone()).collect()
     }
 
+    /// What a cell in this column means; `None` if the cluster does not store it.
+    pub fn meaning(&self, column: Column) -> Option<LastCell> {
+        match column {
+            Column::Url => Some(LastCell::Url),
+            Column::Further(at) if self.id == Some(at) => Some(LastCell::Id),
+            Column::Further(at) => {
+                self.labels.iter().find(|label| label.column == at).map(|label| LastCell::Label(label.key.clone()))
+            }
+        }
+    }
+
     /// Whether a row is switched on, as it is by an empty cell. `None` if a value means neither yes nor no.
     pub fn is_active(&self, record: &Record) -> Option<bool> {
         // The cells of such a row may be in the wrong columns.
@@ -294,17 +305,6 @@ fn unusable_column(key: &str, why: &str) -> Failure {
 
 pub fn repeated_column(name: &str) -> Failure {
     Failure::new(format!("the file has the column {} twice", names(&[name])), "rename or delete one of them")
-}
-
-/// A cell as one line. A weight loses the marks that spreadsheet programs put into numbers.
-fn label_value(key: &str, cell: &str) -> String {
-    match whole_number(cell) {
-        Ok(number) if key == WEIGHT => number.to_string(),
-        Ok(_) | Err(_) => {
-            let lines = cell.split(|c: char| c.is_whitespace() && plain::changes_layout(c)).map(str::trim);
-            lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
-        }
-    }
 }
 
 /// Why a label with this key cannot have this value.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use commands::failure::Failure;
 use commands::spreadsheet::json_cell;
+use config::json::check_documents;
 use kernel::base::plain;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -18,18 +19,8 @@ const RECIPE: &str = "write it as a list of objects with a field `url`, for exam
 /// How many objects may be around the list.
 const MAX_DEPTH: usize = 3;
 
-/// The text with empty lines in place of the comments at its start. `None` unless it then begins like JSON, and not like
-/// `[section]`.
-pub fn without_first_comments(text: &str) -> Option<String> {
-    let is_comment = |line: &&str| line.trim().is_empty() || line.starts_with('#') || line.starts_with("//");
-    let comments: Vec<&str> = text.split_inclusive('\n').take_while(is_comment).collect();
-    let rest = text.get(comments.iter().map(|line| line.len()).sum::<usize>()..)?;
-    let mut start = rest.chars().filter(|c| !c.is_whitespace());
-    let is_json = matches!((start.next(), start.next()), (Some('{'), _) | (Some('['), Some('{' | '[' | ']' | '"')));
-    is_json.then(|| "\n".repeat(comments.len()) + rest)
-}
-
 pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
+    check_documents(text).map_err(|error| invalid(&error))?;
     let documents = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     let documents: Vec<&RawValue> = documents.collect::<Result<_, _>>().map_err(|error| invalid(&error))?;
     let items = match documents.as_slice() {

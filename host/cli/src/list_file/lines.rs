@@ -1,10 +1,11 @@
 //! Reads lines that have one URL each, such as `https://a.example/debian` or `Server = https://a.example/$repo`.
 
 use commands::failure::Failure;
+use commands::spreadsheet::begins_with_formula_error;
 use kernel::base::text::trim_copied;
 
 use super::skipped::Reason;
-use super::{FORMS, ReadingOptions, Record, Records, columns};
+use super::{Column, FORMS, ReadingOptions, Record, Records, columns};
 
 pub const DEBIAN_RECIPE: &str = r#"awk -v RS= -F'\n' 'BEGIN {print "url,country"} {split("", f); for (i = NF; i; i--) {split($i, w, " "); f[w[1]] = w[2]}} "Archive-http:" in f {print "http://" f["Site:"] f["Archive-http:"] "," f["Country:"]}' Mirrors.masterlist >debian.csv"#;
 pub const GENTOO_RECIPE: &str = r#"awk -F'[<>]' 'BEGIN {print "url,country"} /<!--/ {off = 1} !off && /<mirrorgroup/ {c = $0; sub(/.* country="/, "", c); sub(/".*/, "", c)} !off && /<uri/ {print $3 "," c} /-->/ {off = 0}' distfiles.xml >gentoo.csv"#;
@@ -44,15 +45,6 @@ impl<'a> Found<'a> {
 
 pub fn ends_url(c: char) -> bool {
     c.is_whitespace() || ",;|\"'`<>)".contains(c)
-}
-
-/// Whether the first cell is what a spreadsheet writes for a failed formula, such as `#N/A` or `#REF!`. That is no comment.
-pub fn begins_with_formula_error(line: &str) -> bool {
-    let cell = line.trim_start_matches([' ', '"']).split([',', ';', '\t', '|', '"']).next().unwrap_or_default();
-    let is_part = |c: char| c.is_uppercase() || "0/!?".contains(c);
-    cell.trim_end().strip_prefix('#').is_some_and(|name| {
-        name.starts_with(char::is_uppercase) && name.chars().all(is_part) && name.contains(['/', '!', '?'])
-    })
 }
 
 /// Whether a cell begins with a URL.
@@ -115,6 +107,7 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
     let mut with_urls = 0;
     let mut unreadable = Vec::new();
     let mut first_with_text = None;
+    let unended_line = (!text.ends_with('\n')).then(|| text.lines().count());
 
     for (number, line) in (1..).zip(text.lines()) {
         let (line, is_comment) = uncomment(line);
@@ -142,6 +135,9 @@ pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
 
                 if found.has_other_text() {
                     first_with_text.get_or_insert(number);
+                }
+                if unended_line == Some(number) && found.after.is_empty() {
+                    records.last_column = Some(Column::Url);
                 }
                 records.rows.push(record(Ok(found.url.into())));
             }

@@ -109,7 +109,7 @@ fn each_row_of_a_table_is_read_or_counted() {
     assert_eq!(read(text), expected);
 
     let swallowing = "url,note\nhttp://a.example,\"fast\nhttp://b.example,new\nhttp://c.example,old\"\n";
-    assert!(refusal(swallowing).contains("a quote in line 2 is not closed"));
+    assert!(refusal(swallowing).contains("line 2: a quote is not closed"));
 }
 
 #[test]
@@ -337,6 +337,8 @@ fn a_file_of_another_form_is_refused() {
         (r#"{"errors": [], "a": {"url": "http://a.example"}}"#, "no list with URLs"),
         (r#"[{"urls": ["http://a.example", "https://a.example"]}]"#, "jq"),
         (r#"[{"url": "http://a.example"},"#, "not valid JSON"),
+        (r#"[{"url": "http://a.example",}]"#, "trailing comma at line 1"),
+        (r#"[{"url": "http://a.example", "url": "http://b.example"}]"#, "the key `url` is repeated"),
     ] {
         assert!(refusal(text).contains(expected), "{text}: {}", refusal(text));
     }
@@ -442,6 +444,32 @@ fn rows_that_give_no_member_are_counted_with_their_lines() {
     assert_eq!(members.iter().map(|(line, _)| *line).collect::<Vec<_>>(), [4]);
     let text = skipped.text();
     assert!(text.contains("skipped 1 row (line 2)") && text.contains("skipped 1 row (line 3)"), "{text}");
+}
+
+#[test]
+fn an_ambiguous_weight_is_skipped_with_its_cause() {
+    let text = "url,weight\nhttp://a.example,5\nhttp://b.example,5\nhttp://c.example,\"1,200\"\n";
+    let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+    let (members, skipped) = list.into_members();
+    assert_eq!(members.len(), 2);
+    assert!(skipped.json()[0]["text"].as_str().unwrap().starts_with("the weight has a point or comma"), "{skipped:?}");
+}
+
+#[test]
+fn the_cell_in_which_a_file_ends_is_known() {
+    for (text, expected) in [
+        ("id,url\na,http://a.example", Some(LastCell::Url)),
+        ("url,id\nhttp://a.example,a", Some(LastCell::Id)),
+        ("id,url,country\na,http://a.example,D", Some(LastCell::Label("country".into()))),
+        ("http://a.example\nhttp://b.example", Some(LastCell::Url)),
+        ("id,url\na,http://a.example\n", None),
+        ("id,url\na,http://a.example\n# end", None),
+        ("id,url\na,http://a.example\nb,htt", None),
+        ("http://a.example\n# end", None),
+    ] {
+        let list = parse(text, &ReadingOptions::default(), &ColumnOptions::default()).unwrap();
+        assert_eq!(list.last_cell, expected, "{text}");
+    }
 }
 
 #[test]

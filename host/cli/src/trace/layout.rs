@@ -233,8 +233,7 @@ impl Layout {
         let Shape::Long { time, status: Some(status) } = &self.shape else { return Ok(()) };
         let time_position = time.date.unwrap_or(time.position);
 
-        let mut lines_above = (1..header.number).filter_map(|number| sheet.line(number, header.separator));
-        match lines_above.find(|line| is_check(line, time_position, *status)) {
+        match sheet.table().lines_above(header).into_iter().find(|line| is_check(line, time_position, *status)) {
             Some(row) => Err(Failure::new("this row is above the header", "move the header to the first line")
                 .at(format!("{}:{}", sheet.location(), row.number))),
             None => Ok(()),
@@ -289,7 +288,7 @@ impl Shape {
 
 /// The cells of the next row; empty if there is none.
 fn cells_after(sheet: &Sheet, line: &Line) -> Vec<String> {
-    sheet.line_after(line).map(|row| row.cells).unwrap_or_default()
+    sheet.table().line_after(line).map(|row| row.cells).unwrap_or_default()
 }
 
 /// The position of the unused cell that fits; `None` unless there is exactly one.
@@ -301,8 +300,7 @@ fn only_fitting_cell(cells: &[String], used: &[usize], fits: impl Fn(&str) -> bo
 
 /// Whether a line has a time and a status at these positions.
 fn is_check(line: &Line, time_position: usize, status_position: usize) -> bool {
-    !line.is_comment()
-        && line.cells.get(time_position).is_some_and(|cell| is_time(cell))
+    line.cells.get(time_position).is_some_and(|cell| is_time(cell))
         && line.cells.get(status_position).is_some_and(|cell| status::is_up_or_down(cell))
 }
 

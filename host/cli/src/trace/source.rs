@@ -5,12 +5,11 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::{TextStream, read_failure};
+pub use commands::spreadsheet::ROW_BYTES;
 
 /// Maximum size of a file: about a billion checks.
 const FILE_BYTES: u64 = 32 << 30;
-/// Maximum size of a row, or of a value in JSON. A header may have the labels of 50,000 nodes.
-pub const ROW_BYTES: u64 = 8 << 20;
-const HINT: &str = "name a CSV or JSON file of at most 32 GiB, whose rows have at most 8 MiB; is a quote not closed?";
+const HINT: &str = "name a CSV or JSON file of at most 32 GiB, whose values have at most 8 MiB; is a quote not closed?";
 
 pub fn open(path: &Path) -> Result<TextStream, Failure> {
     TextStream::open(path, FILE_BYTES).map_err(|error| {

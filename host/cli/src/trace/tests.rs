@@ -226,7 +226,7 @@ fn an_error_names_the_cause_and_the_line() {
         ("node,time,up\na,01/02/2026 10:00,1\n", "day or the month", ":2"),
         ("node,time,up\na,46053.5,1\n", "is not a time", ":2"),
         ("node,day,up\na,1,1\na,2026-01-01,1\n", "mixed", ":3"),
-        ("node,hour,up\na,1,1\n\"b,2,1\na,3,1\n", "not the name", ":3"),
+        ("node,hour,up\na,1,1\n\"b,2,1\na,3,1\n", "a quote is not closed", ":3"),
         ("a,2026-01-01,1\nnode,time,up\nz,2026-01-01,1\n", "above the header", ":1"),
         ("node,hour,up\na,b,1,1\n", "4 cells", ":2"),
         ("node,hour,up\n\u{1b}[2J,1,1\n", "not the name", ":2"),

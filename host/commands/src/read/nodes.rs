@@ -11,6 +11,7 @@ use kernel::members::labels::LabelFilter;
 use kernel::members::list::is_member_name;
 use remove::RemoveNodes;
 use serde::Deserialize;
+pub use set::LabelFile;
 use set::SetNode;
 use text::{Uptimes, sorted_nodes_text};
 pub use text::{node_text, nodes_text};

@@ -73,7 +73,7 @@ impl Decimal {
 }
 
 /// Whether programs write this character between groups of digits, or before a fraction.
-pub fn is_mark(c: char) -> bool {
+fn is_mark(c: char) -> bool {
     c.is_whitespace() || ".,'\u{2019}".contains(c)
 }
 

@@ -1,6 +1,7 @@
 //! The command `compensate`: pays the lines of a file, or shows what it would pay.
 
-mod file;
+pub mod file;
+mod table;
 
 use std::path::PathBuf;
 
@@ -22,6 +23,8 @@ use kernel::points::compensate::content_key;
 use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
+use crate::list_file::names;
+
 const ROUTE: &str = "/v1/compensations";
 const PAID_BEFORE: &str = "paid before";
 /// `--again` pays all lines of a file, also those that an earlier run of the same file has paid.
@@ -32,7 +35,7 @@ const AGAIN_ADVICE: &str =
 ///
 /// FILE has one line per node: a table with the columns `node,points,round,reason`, as spreadsheet programs export it, or
 /// TOML tables [[line]] with these four keys. `round` is the round of the wrong decision. A header may have the columns
-/// in another order. All lines are paid, or none.
+/// in another order, and further columns, which are ignored. All lines are paid, or none.
 ///
 /// No later file pays a node for the same round, unless you add --again. A line that was paid before is left out, so you can
 /// add lines to a file and repeat the command. A line with other points than were paid is refused.
@@ -69,7 +72,12 @@ pub struct Compensate {
 
 impl Compensate {
     pub async fn run(self) -> Result<(), Failure> {
-        let lines = file::read(&self.file)?;
+        let file::Payments { lines, ignored_columns } = file::read(&self.file)?;
+        if !ignored_columns.is_empty() {
+            let note = format!("note: these columns are ignored: {}\n", names(&ignored_columns));
+            self.confirm.preview(self.connection.output, &note)?;
+        }
+
         let api = self.connection.operator_api()?;
         if self.dry_run {
             return self.show(&api, &lines).await;

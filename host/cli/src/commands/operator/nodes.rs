@@ -1,6 +1,7 @@
 //! `nodes`: adds the subcommands of operators to those that both programs have, which are in `commands::read::nodes`.
 
 mod check;
+mod cut_off;
 pub mod keys;
 mod sync;
 mod verify;

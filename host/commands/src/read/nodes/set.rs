@@ -15,7 +15,7 @@ use kernel::checks::service::{Endpoint, ServiceError};
 use kernel::members::labels::{LabelFilter, Labels};
 use serde::de::IgnoredAny;
 
-use self::file::LabelFile;
+pub use self::file::LabelFile;
 use self::table::TableOptions;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;

@@ -5,17 +5,27 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::read_text;
-use commands::spreadsheet::{LineError, Table, whole_number};
+use config::json::whole_number;
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use super::table;
+
 /// Maximum size of a file; enough for the maximum number of lines.
 const FILE_BYTES: u64 = 8 << 20;
 /// Maximum number of problems in an error message.
 const MAX_LISTED: usize = 20;
-const COLUMNS: [&str; 4] = ["node", "points", "round", "reason"];
+pub(super) const COLUMNS: [&str; 4] = ["node", "points", "round", "reason"];
+
+/// What a file contains.
+#[derive(Debug)]
+pub struct Payments {
+    pub lines: Vec<Line>,
+    /// The names of a table's further columns.
+    pub ignored_columns: Vec<String>,
+}
 
 /// One payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,20 +43,24 @@ pub struct Line {
 }
 
 /// Reads and checks a file.
-pub fn read(file: &Path) -> Result<Vec<Line>, Failure> {
+pub fn read(file: &Path) -> Result<Payments, Failure> {
     let location = file.display().to_string();
     let hint = "see `pingward compensate --help` for the format";
 
     let text = read_text(file, "the file", FILE_BYTES, hint)?;
     let is_toml = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
-    let parsed = if is_toml { from_toml(&text) } else { from_csv(&text) };
+    let parsed = if is_toml {
+        from_toml(&text).map(|lines| Payments { lines, ignored_columns: Vec::new() })
+    } else {
+        table::read(&text)
+    };
 
     let message = match parsed {
-        Ok(lines) if lines.is_empty() => "the file has no lines".to_string(),
-        Ok(lines) if lines.len() > COMPENSATIONS => {
+        Ok(Payments { lines, .. }) if lines.is_empty() => "the file has no lines".to_string(),
+        Ok(Payments { lines, .. }) if lines.len() > COMPENSATIONS => {
             format!("the file has {} lines; the limit is {COMPENSATIONS}: split it", lines.len())
         }
-        Ok(lines) => return Ok(lines),
+        Ok(payments) => return Ok(payments),
         Err(problems) => list_problems(&problems, &location),
     };
     Err(Failure::new(message, hint).at(location))
@@ -54,14 +68,14 @@ pub fn read(file: &Path) -> Result<Vec<Line>, Failure> {
 
 /// Why a line of the file is invalid. Problems are ordered by their lines.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Problem {
+pub(super) struct Problem {
     /// Line number in the file, from 1.
-    line: usize,
-    message: String,
+    pub line: usize,
+    pub message: String,
 }
 
 impl Problem {
-    fn new(line: usize, message: impl Into<String>) -> Self {
+    pub fn new(line: usize, message: impl Into<String>) -> Self {
         Self { line, message: message.into() }
     }
 }
@@ -77,7 +91,7 @@ fn list_problems(problems: &[Problem], location: &str) -> String {
     text
 }
 
-fn collect(results: impl Iterator<Item = Result<Line, Problem>>) -> Result<Vec<Line>, Vec<Problem>> {
+pub(super) fn collect(results: impl Iterator<Item = Result<Line, Problem>>) -> Result<Vec<Line>, Vec<Problem>> {
     let mut lines = Vec::new();
     let mut problems = Vec::new();
     for result in results {
@@ -88,18 +102,6 @@ fn collect(results: impl Iterator<Item = Result<Line, Problem>>) -> Result<Vec<L
     }
 
     if problems.is_empty() { Ok(lines) } else { Err(problems) }
-}
-
-fn from_csv(text: &str) -> Result<Vec<Line>, Vec<Problem>> {
-    let rows = Table::read(text, COLUMNS).rows;
-    collect(rows.into_iter().map(|(number, cells)| read_csv_line(number, cells)))
-}
-
-fn read_csv_line(number: usize, cells: Result<[String; 4], LineError>) -> Result<Line, Problem> {
-    let [node, points, round, reason] = cells.map_err(|error| Problem::new(number, error.to_string()))?;
-    let points = whole_number(&points).map_err(|error| Problem::new(number, format!("points {error}")))?;
-    let round = whole_number(&round).map_err(|error| Problem::new(number, format!("round {error}")))?;
-    validate_line(number, node, points, round, reason)
 }
 
 fn from_toml(text: &str) -> Result<Vec<Line>, Vec<Problem>> {
@@ -188,8 +190,11 @@ impl<'i> TomlFields<'_, 'i> {
 
     fn integer(&self, name: &str) -> Result<i128, Problem> {
         let value = self.get(name)?;
-        let integer = value.get_ref().as_integer();
-        let number = integer.and_then(|integer| i128::from_str_radix(integer.as_str(), integer.radix()).ok());
+        let number = match value.get_ref() {
+            DeValue::Integer(integer) => i128::from_str_radix(integer.as_str(), integer.radix()).ok(),
+            DeValue::Float(float) => float.as_str().parse().ok().and_then(whole_number).map(i128::from),
+            _ => None,
+        };
         number.ok_or_else(|| self.problem_at(value, format!("`{name}` must be a whole number")))
     }
 
@@ -198,7 +203,13 @@ impl<'i> TomlFields<'_, 'i> {
     }
 }
 
-fn validate_line(number: usize, node: String, points: i128, round: i128, reason: String) -> Result<Line, Problem> {
+pub(super) fn validate_line(
+    number: usize,
+    node: String,
+    points: i128,
+    round: i128,
+    reason: String,
+) -> Result<Line, Problem> {
     let points = i64::try_from(points).ok().filter(|points| (1..=COMPENSATION_POINTS).contains(points));
     let (Some(points), Ok(round)) = (points, u64::try_from(round)) else {
         let message = format!("points must be 1 to {COMPENSATION_POINTS}, and the round 0 or more");
@@ -233,8 +244,8 @@ mod tests {
             line(4, "follower-1", 1_000, 120, "banned by mistake"),
             line(5, "8a88e3dd", 10, 0, "ours, not \"theirs\""),
         ];
-        assert_eq!(from_csv(csv).unwrap(), expected);
-        let toml = "[[line]]\nnode = \"a\"\npoints = 5\nround = 1\nreason = \"x\"\n\n[[line]]\nnode = \"b\"\npoints = 6\nround = 2\nreason = \"y\"\n";
+        assert_eq!(table::read(csv).unwrap().lines, expected);
+        let toml = "[[line]]\nnode = \"a\"\npoints = 5\nround = 1\nreason = \"x\"\n\n[[line]]\nnode = \"b\"\npoints = 6.0\nround = 2\nreason = \"y\"\n";
         assert_eq!(from_toml(toml).unwrap(), [line(1, "a", 5, 1, "x"), line(7, "b", 6, 2, "y")]);
     }
 
@@ -243,7 +254,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("lines.csv");
         std::fs::write(&file, "\u{feff}Reason;Node;Points;Round\r\n=1+1, \"sic\";a;1 250;7,0\r\n;;;\r\n").unwrap();
-        assert_eq!(read(&file).unwrap(), [line(2, "a", 1_250, 7, "=1+1, \"sic\"")]);
+        assert_eq!(read(&file).unwrap().lines, [line(2, "a", 1_250, 7, "=1+1, \"sic\"")]);
 
         std::fs::write(&file, "a;1.250;7;x\n").unwrap();
         let failure = read(&file).unwrap_err();
@@ -264,7 +275,7 @@ mod tests {
     #[test]
     fn every_invalid_line_is_reported_with_its_number() {
         let csv = "a,1,1,x\nb,one,1,x\nc,1,1\nd,0,1,x\ne,1,-1,x\n,1,1,x\nf,1,1,\ng,1,1,\"x\n";
-        let problems = from_csv(csv).unwrap_err();
+        let problems = table::read(csv).unwrap_err();
         let messages: Vec<String> =
             problems.iter().map(|Problem { line, message }| format!("{line} {message}")).collect();
         let bounds = "points must be 1 to 1000000000000, and the round 0 or more";
@@ -272,12 +283,12 @@ mod tests {
             messages,
             [
                 "2 points `one` is not a whole number",
-                "3 expected 4 columns (node, points, round, reason), found 3; put text with `,` in quotes",
+                "3 expected 4 columns, found 3; add the missing cells",
                 &format!("4 {bounds}"),
                 &format!("5 {bounds}"),
                 "6 the node is missing",
                 "7 the reason is missing",
-                "8 a quote is not closed on this line",
+                "8 a quote is not closed",
             ]
         );
 
@@ -307,8 +318,7 @@ mod tests {
         std::fs::write(&file, "node,points,round,reason\n").unwrap();
         assert_eq!(read(&file).unwrap_err().message, "the file has no lines");
 
-        // With a declared separator, the long file is split only once.
-        std::fs::write(&file, format!("sep=,\n{}", "a,1,1,x\n".repeat(COMPENSATIONS + 1))).unwrap();
+        std::fs::write(&file, "a,1,1,x\n".repeat(COMPENSATIONS + 1)).unwrap();
         assert!(read(&file).unwrap_err().message.contains("split it"));
 
         assert!(read(&dir.path().join("none")).unwrap_err().message.starts_with("the file cannot be read"));

@@ -18,6 +18,7 @@ use kernel::base::plain;
 use kernel::members::labels::WEIGHT;
 use serde_json::Value;
 
+use super::cut_off::check_end;
 use crate::list_file::{ColumnOptions, ListFile, ListSource, ReadingOptions, SkippedLines, names, unusable_rows};
 
 /// Most changes of each kind in a preview. A dry run shows all.
@@ -116,7 +117,8 @@ impl SyncList {
         };
 
         let text = self.preview_text(&preview, &file);
-        if let Err(failure) = check_end(&preview.synced, &file).and(self.check_label_columns(&preview.synced, &file)) {
+        let checked_end = check_end(&api, &preview.synced, &file).await;
+        if let Err(failure) = checked_end.and(self.check_label_columns(&preview.synced, &file)) {
             output.explain(&text)?;
             return Err(failure);
         }
@@ -211,20 +213,6 @@ impl SyncList {
         text.extend(outcome.synced.warnings.iter().map(|warning| sentence(&format!("warning: {warning}"), 2)));
         text
     }
-}
-
-/// Fails if a node may lose a label because a download broke off within its row.
-fn check_end(preview: &ListSynced, file: &ListFile) -> Result<(), Failure> {
-    let removals = preview.label_changes.iter().filter(|change| change.kind == "removed");
-    let lost: Vec<&String> = removals.map(|change| &change.key).filter(|key| file.cut_off_keys.contains(key)).collect();
-    if lost.is_empty() {
-        return Ok(());
-    }
-
-    Err(Failure::new(
-        format!("the file ends within its last row, which has no cell for {}", names(&lost)),
-        "nothing was changed; download the file again. If it is complete, end its last line",
-    ))
 }
 
 /// Fails if a row is unusable or a node does not follow the file, so that a timer reports it.

@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use api::view::{LabelRowBody, LabelValue};
+use config::json::check_documents;
 use kernel::base::plain;
 use kernel::members::labels::check_key;
 use serde_json::value::RawValue;
 
 use crate::failure::Failure;
-use crate::files::{read_text, unify_line_ends};
+use crate::files::read_text;
 use crate::skipped_lines::SkippedLines;
-use crate::spreadsheet::{SEPARATORS, has_mail_address, json_cell, key, split};
+use crate::spreadsheet::{
+    Line, Sheet, has_mail_address, json_cell, json_without_first_comments, key, label_value, without_fences,
+};
 
 /// Maximum size of a file, which is also that of the request.
 const FILE_BYTES: u64 = 32 << 20;
@@ -42,12 +45,6 @@ struct Table {
     rows: Vec<Row>,
 }
 
-struct Header {
-    separator: char,
-    /// The key of each column; empty if the column has no name.
-    keys: Vec<String>,
-}
-
 type JsonObject<'a> = BTreeMap<String, &'a RawValue>;
 
 impl LabelFile {
@@ -57,10 +54,12 @@ impl LabelFile {
     }
 
     fn parse(text: &str) -> Result<Self, Failure> {
-        let text = unify_line_ends(text);
+        let text = without_fences(text);
         let mut file = Self::default();
-        let is_json = text.trim_start().starts_with(['[', '{']);
-        let Table { keys, rows } = if is_json { json_table(&text)? } else { csv_table(&text, &mut file.skipped)? };
+        let Table { keys, rows } = match json_without_first_comments(&text) {
+            Some(json) => json_table(&json)?,
+            None => csv_table(&text, &mut file.skipped)?,
+        };
 
         file.keys = keys.into_iter().filter(|key| key != NODE).collect();
         for key in &file.keys {
@@ -69,7 +68,10 @@ impl LabelFile {
 
         for Row { line, mut cells } in rows {
             let node = cells.remove(NODE).unwrap_or_default();
-            let labels = cells.into_iter().map(|(key, cell)| (key, label_value(cell)));
+            let labels = cells.into_iter().map(|(key, cell)| {
+                let value = (!cell.is_empty()).then(|| LabelValue::Text(label_value(&key, &cell)));
+                (key, value)
+            });
             file.rows.push(LabelRowBody { node, labels: labels.collect() });
             file.lines.push(line);
         }
@@ -77,74 +79,46 @@ impl LabelFile {
     }
 }
 
-fn label_value(cell: String) -> Option<LabelValue> {
-    if cell.is_empty() { None } else { Some(LabelValue::Text(cell)) }
-}
-
 fn csv_table(text: &str, skipped: &mut SkippedLines) -> Result<Table, Failure> {
-    let mut lines = (1..).zip(text.lines()).filter(|(_, line)| is_content(line));
-
-    // Titles and comments may precede the header.
-    let Some(Header { separator, keys }) = lines.by_ref().find_map(|(_, line)| header(line)) else {
+    let sheet = Sheet::open(text.as_bytes())?;
+    let Some(header) = sheet.lines().filter(is_header).min_by_key(Line::is_comment) else {
         return Err(Failure::new("the file has no header with `node` and a label", FORMS));
     };
 
-    let mut seen = BTreeSet::new();
-    if let Some(twice) = keys.iter().find(|key| !key.is_empty() && !seen.insert(*key)) {
+    let keys: Vec<String> = header.cells.iter().map(|name| key(name)).collect();
+    let mut named = BTreeSet::new();
+    if let Some(twice) = keys.iter().find(|key| !key.is_empty() && !named.insert(*key)) {
         return Err(Failure::new(format!("the file has the column `{twice}` twice"), "rename or delete one of them"));
     }
 
+    for line in sheet.lines_above(&header).iter().filter(|line| line.is_like_row(named.len())) {
+        skipped.add("above_header", "the row is above the header; move it", line.number);
+    }
+
     let mut rows = Vec::new();
-    for (number, line) in lines.filter(|(_, line)| !is_comment(line)) {
-        let cells = split(line, separator).map_err(|error| Failure::new(format!("line {number}: {error}"), FORMS))?;
-        // A header may be repeated, for example on each page.
-        if cells.iter().all(String::is_empty) || cells.iter().map(|cell| key(cell)).eq(keys.iter().cloned()) {
+    let mut source = sheet.rows(&header, true);
+    while let Some(row) = source.next_row()? {
+        if row.is_comment() {
             continue;
         }
 
-        if fits_header(&cells, &keys) {
-            let named_cells = keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty());
-            rows.push(Row { line: number, cells: named_cells.collect() });
-        } else {
+        let cells = row.cells();
+        // A short line may be the end of a file that is still being written.
+        if row.has_extra_cells || keys.iter().skip(cells.len()).any(|key| !key.is_empty()) {
             let text = "the row has other cells than the header; put text with a separator in quotes";
-            skipped.add("cell_count", text, number);
+            skipped.add("cell_count", text, row.line);
+        } else {
+            let named_cells = keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty());
+            rows.push(Row { line: row.line, cells: named_cells.collect() });
         }
     }
-    Ok(Table { keys: seen.into_iter().cloned().collect(), rows })
+    Ok(Table { keys: named.into_iter().cloned().collect(), rows })
 }
 
-/// A table that was copied from a ticket or a chat keeps the fence of its block.
-fn is_content(line: &str) -> bool {
-    !line.trim().is_empty() && !line.trim_start().starts_with("```")
-}
-
-/// Whether a row has a cell for each named column, and no value in any other column.
-fn fits_header(cells: &[String], keys: &[String]) -> bool {
-    let has_extra_value =
-        cells.iter().enumerate().any(|(at, cell)| !cell.is_empty() && keys.get(at).is_none_or(String::is_empty));
-    // A short line may be the end of a file that is still being written.
-    let is_short = keys.iter().skip(cells.len()).any(|key| !key.is_empty());
-    !has_extra_value && !is_short
-}
-
-/// A failed formula, such as `#N/A`, begins like a comment.
-fn is_comment(line: &str) -> bool {
-    let rest = line.trim_start().trim_start_matches('"').strip_prefix('#');
-    rest.is_some_and(|rest| !["N/A", "REF!", "VALUE!", "NAME?"].iter().any(|error| rest.starts_with(error)))
-}
-
-/// Reads a line as the header, if it names `node` and a further column.
-fn header(line: &str) -> Option<Header> {
-    if is_comment(line) {
-        return None;
-    }
-
-    SEPARATORS.into_iter().chain(['|']).find_map(|separator| {
-        let keys: Vec<String> = split(line, separator).ok()?.iter().map(|name| key(name)).collect();
-        let has_label = keys.iter().any(|key| !key.is_empty() && key != NODE);
-        let has_node = keys.iter().any(|key| key == NODE);
-        (has_label && has_node).then_some(Header { separator, keys })
-    })
+/// Whether a line names `node` and a further column.
+fn is_header(line: &Line) -> bool {
+    let keys: Vec<String> = line.cells.iter().map(|name| key(name)).collect();
+    keys.iter().any(|key| key == NODE) && keys.iter().any(|key| !key.is_empty() && key != NODE)
 }
 
 /// Reads a list of objects, or one object per line.
@@ -154,7 +128,7 @@ fn json_table(text: &str) -> Result<Table, Failure> {
     } else {
         serde_json::Deserializer::from_str(text).into_iter().collect()
     };
-    let objects = parsed.map_err(|error| {
+    let objects = check_documents(text).and(parsed).map_err(|error| {
         Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
     })?;
 
@@ -169,6 +143,9 @@ fn json_row(number: usize, object: &JsonObject<'_>) -> Result<Row, Failure> {
         object.iter().map(|(name, value)| Some((key(name), json_cell(value)?))).collect();
 
     match cells {
+        Some(cells) if cells.len() < object.len() => {
+            Err(Failure::new(format!("object {number} has a field in two spellings"), "delete one of them"))
+        }
         Some(cells) if cells.contains_key(NODE) => Ok(Row { line: number, cells }),
         Some(_) | None => {
             Err(Failure::new(format!("object {number} needs a field `node`, and only texts and numbers"), FORMS))
@@ -209,6 +186,7 @@ mod tests {
             "Work of the last hour\r\nsep=;\r\nBytes;Node;\r\n6000000000;a;\r\n;;\r\nBytes;Node;\r\n;b;",
             "```\n# node, bytes and more\n\"node\", \"bytes\"\na, \"6000000000\"\n\n# idle\nb,\n```",
             "node\tbytes\ra\t6000000000\rb\t",
+            "# hourly\n[{\"node\": \"a\", \"bytes\": 6000000000}, {\"node\": \"b\", \"bytes\": null}]",
             r#"[{"node": "a", "bytes": 6000000000}, {"node": "b", "bytes": null}]"#,
             "{\"node\": \"a\", \"bytes\": \"6000000000\"}\n{\"node\": \"b\", \"bytes\": \"\"}",
         ] {
@@ -229,6 +207,7 @@ mod tests {
         let file = LabelFile::parse("node,bytes\na,6E+19\nb,1,000\nc,7\nd").unwrap();
         assert_eq!(file.lines, [2, 4]);
         assert!(file.skipped.text().starts_with("skipped 2 rows (lines 3, 5): the row has other cells"));
+        assert!(LabelFile::parse("a,5\nnode,bytes\nz,7\n").unwrap().skipped.has("above_header"));
     }
 
     #[test]
@@ -250,6 +229,8 @@ mod tests {
             ("node,2027\na,1", "the column `2027`: a label's key begins with a letter"),
             ("node,contact\na,root@example.org", "an e-mail address in line 2"),
             ("node,bytes\n\"a,1", "line 2: a quote is not closed"),
+            (r#"{"node": "a", "bytes": 1, "bytes": 2}"#, "the key `bytes` is repeated"),
+            (r#"{"node": "a", "bytes": 1, "Bytes": 2}"#, "two spellings"),
             (r#"{"a": 5}"#, "object 1 needs a field `node`"),
         ] {
             let failure = LabelFile::parse(text).unwrap_err();

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use api::view::{LabelChangeView, LabelTableBody, LabelsSet};
 use clap::Args;
 use http::Method;
+use kernel::members::labels::WEIGHT;
 use serde_json::{Value, json};
 
 use super::file::LabelFile;
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::skipped_lines::SkippedLines;
+use crate::spreadsheet::ambiguous_weight;
 use crate::text::{Columns, NONE, field, pluralize, sentence, short};
 
 /// Most nodes in a preview. A dry run shows all.
@@ -79,8 +81,12 @@ async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Resul
     let mut set = decode::<LabelsSet>(&json)?;
     let mut skipped = file.skipped.clone();
     for group in &set.skipped {
-        let lines = group.rows.iter().filter_map(|row| file.lines.get(*row as usize));
-        lines.for_each(|line| skipped.add(&group.reason, &group.text, *line));
+        for at in group.rows.iter().map(|row| *row as usize) {
+            let (Some(row), Some(line)) = (body.rows.get(at), file.lines.get(at)) else { continue };
+            let weight = row.labels.get(WEIGHT).and_then(Option::as_ref).filter(|_| group.reason == "bad_label");
+            let cause = weight.and_then(|weight| ambiguous_weight(&String::from(weight)));
+            skipped.add(&group.reason, cause.as_deref().unwrap_or(&group.text), *line);
+        }
     }
 
     // The super does not get a row with the wrong cells, so its node would lose its labels or keep an old number.
