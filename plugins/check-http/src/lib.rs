@@ -102,6 +102,7 @@ reasons! {
         WithCredential: "answered {number}, a redirect that would send the credential to another host",
         Endless: "answered {number}, a redirect in a loop or in too long a chain",
         ToNowhere: "answered {number}, a redirect without a valid target",
+        OtherEncoding: "the body is not UTF-8, so the check cannot find the required text",
     }
 }
 
@@ -137,7 +138,7 @@ impl File {
 
 impl Reasons for FileReason {
     fn place(self) -> u16 {
-        Why::ToNowhere.place() + 1 + self.file * 3 + self.kind as u16
+        Why::OtherEncoding.place() + 1 + self.file * 3 + self.kind as u16
     }
 }
 
@@ -195,7 +196,12 @@ impl Http {
     /// Judges the body of a page. `status` is the verdict if the config asks for no number.
     fn judge_page(&self, reply: &Reply, status: Verdict) -> Verdict {
         if !reply.contains(&self.contains) {
-            return wrong_body(reply, Verdict::failed(if reply.truncated { Why::NoTextAtStart } else { Why::NoText }));
+            let why = match reply.truncated {
+                _ if is_hidden_by_encoding(&self.contains, &reply.body) => Why::OtherEncoding,
+                true => Why::NoTextAtStart,
+                false => Why::NoText,
+            };
+            return wrong_body(reply, Verdict::failed(why));
         }
 
         let judge_text = |text| match self.max_age {
@@ -219,6 +225,12 @@ impl Http {
 
     /// A parked domain answers every request with a web page.
     fn why_no_number(&self, reply: &Reply) -> Why {
+        if let Some(Source::After(marker)) = &self.number
+            && is_hidden_by_encoding(marker, &reply.body)
+        {
+            return Why::OtherEncoding;
+        }
+
         let expects_time_file = self.max_age.is_some() && self.number == Some(Source::Body);
         if expects_time_file && search::is_web_page(&reply.body) { Why::WebPage } else { Why::NoNumber }
     }
@@ -230,6 +242,13 @@ impl Http {
         let time = find(Page { bytes: read, is_cut })?;
         Some(judge_age(time, reply, self.max_age?))
     }
+}
+
+/// Whether a body may have a text in another encoding than UTF-8. Only UTF-16 changes the letters of ASCII.
+fn is_hidden_by_encoding(text: &str, body: &[u8]) -> bool {
+    let is_utf16 = matches!(body, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, b'<', ..] | [b'<', 0, ..]);
+    // A body that was read in part can end within a character.
+    is_utf16 || !text.is_ascii() && str::from_utf8(body).is_err_and(|error| error.error_len().is_some())
 }
 
 fn why_not_followed(reply: &Reply) -> Why {

@@ -71,6 +71,21 @@ fn a_required_text_must_be_in_the_part_that_was_read() {
 }
 
 #[test]
+fn a_text_that_is_missed_in_another_encoding_names_that_cause() {
+    let other = (Failed, "the body is not UTF-8, so the check cannot find the required text", 0);
+    let latin = ok(b"<h1>\xdcbersicht</h1>");
+    let umlaut = trial(r#"{"contains":"Übersicht"}"#);
+    assert_eq!(umlaut.judge(&latin), other);
+    assert_eq!(umlaut.judge(&ok("<h1>Übersicht</h1>")), (Passed, STATUS, 200));
+    assert!(umlaut.judge(&truncated(ok(b"<h1>\xc3"))).1.starts_with("the first 64 KiB of the body lack"));
+    assert_eq!(trial(r#"{"max_age":"6h","path":"/a","time_after":"Übersicht"}"#).judge(&latin), other);
+
+    let ascii = trial(r#"{"contains":"ok"}"#);
+    assert_eq!(ascii.judge(&ok(b"\xff\xfeo\0k\0")), other);
+    assert_eq!(ascii.judge(&latin), (Failed, r#"the body lacks "ok""#, 0));
+}
+
+#[test]
 fn a_time_is_read_in_every_usual_form() {
     let trial = trial(r#"{"max_age":"6h","path":"/lastsync"}"#);
     for body in [
