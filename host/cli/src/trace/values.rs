@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 
 use commands::failure::Failure;
+use commands::spreadsheet::whole_number;
 use kernel::readings::{self, MISSING, ReadingError, ReadingNames};
 use kernel::replay::backtest::ReportedValue;
 
@@ -155,7 +156,7 @@ fn parse_reading(name: &str, text: &str) -> Result<i64, Failure> {
 fn parse_data(text: &str) -> Option<u64> {
     match text.strip_prefix("0x") {
         Some(digits) => u64::from_str_radix(digits, 16).ok(),
-        None => text.parse().ok(),
+        None => text.parse().ok().or_else(|| whole_number(text).ok()?.try_into().ok()),
     }
 }
 

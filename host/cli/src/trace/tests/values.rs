@@ -25,7 +25,7 @@ fn values(file: &TraceFile) -> Vec<String> {
 #[test]
 fn readings_and_all_bits_of_data_reach_their_node_and_round() {
     let text = "node,round,status,reading.temp,data\nb,3,up,1e10,0x100000000\nb,2,up,-3.5,18446744073709551615\n\
-                a,1,up,21.4,7\na,2,down,99,\na,3,up,,\n";
+                a,1,up,21.4,7.0\na,2,down,99,\na,3,up,,\n";
     let file = read_with(text, "--rows checks").unwrap();
 
     assert_eq!(letters(&file), "a:+-+ b:?++");
