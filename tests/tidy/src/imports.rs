@@ -84,6 +84,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         "host/wasm/authoring",
         &[
             "kernel",
+            "config",
             "policy",
             "pingward-sdk",
             "my-ban-rule",
