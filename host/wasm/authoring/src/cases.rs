@@ -419,7 +419,9 @@ impl Case {
                 toml::Value::Table(table) => Json::Object(
                     table.iter().map(|(k, v)| Ok((k.clone(), to_json(v)?))).collect::<Result<_, InvalidValue>>()?,
                 ),
-                toml::Value::Float(number) => return Err(InvalidValue::FractionInConfig(*number)),
+                toml::Value::Float(number) => {
+                    Json::from(config::json::whole_number(*number).ok_or(InvalidValue::FractionInConfig(*number))?)
+                }
                 toml::Value::Datetime(_) => return Err(InvalidValue::DateInConfig),
             })
         }

@@ -120,6 +120,9 @@ fn invalid_file_is_rejected_with_a_reason() {
         cases("[[case]]\nname = \"c\"\nconfig = { warn = 1.5 }\nrounds = [\"+\"]\nexpect.strikes = [0]\n").unwrap();
     let error = fraction[0].run(&engine, Slot::Ban, BAN).unwrap_err().to_string();
     assert!(error.contains("the fraction 1.5"), "{error}");
+
+    let whole = cases("[[case]]\nname = \"c\"\nconfig = { warn = 2.0 }\nrounds = [\"+\"]\nexpect.strikes = [0]\n");
+    assert_eq!(whole.unwrap()[0].config().unwrap(), r#"{"warn":2}"#);
 }
 
 fn position_and_hint(text: &str) -> (Option<(usize, usize)>, Option<String>, String) {
