@@ -70,7 +70,7 @@ fn parse_date(text: &str, zone: &TimeZone, is_end: bool) -> Option<Timestamp> {
     // `Date` would also accept a date with a time, and ignore the time.
     let date = text.parse::<Date>().ok().filter(|_| text.len() == "2026-01-31".len())?;
     let day = if is_end { (if is_month { date.last_of_month() } else { date }).tomorrow().ok()? } else { date };
-    Some(day.to_zoned(zone.clone()).ok()?.timestamp())
+    Some(day.to_zoned_datetime(zone.clone()).ok()?.timestamp())
 }
 
 #[cfg(test)]

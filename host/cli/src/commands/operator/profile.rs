@@ -59,8 +59,9 @@ impl Profile {
             Kind::Cpu => ("cpu", [Measure::Cpu].as_slice()),
             Kind::Heap => ("heap", [Measure::Allocated, Measure::Retained].as_slice()),
         };
-        let name =
-            self.out.unwrap_or_else(|| format!("{kind}-{}", jiff::Zoned::now().strftime("%Y%m%d-%H%M%S")).into());
+        let name = self
+            .out
+            .unwrap_or_else(|| format!("{kind}-{}", jiff::ZonedDateTime::now().strftime("%Y%m%d-%H%M%S")).into());
         let pprof_file = with_ending(&name, ".pprof");
 
         // A wrong name must not cost a recording of several minutes.

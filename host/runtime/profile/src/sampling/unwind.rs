@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
-use framehop::{CacheNative, MustNotAllocateDuringUnwind, UnwindRegsNative, Unwinder as _, UnwinderNative};
+use framehop::{CacheNative, MustNotAllocateDuringUnwind, UnwindRegsNative, UnwinderNative};
 
 use super::code::LoadedCode;
 
@@ -65,7 +65,7 @@ impl Registers {
 
 /// Everything that a walk needs, allocated in advance.
 pub(super) struct Unwinder {
-    tables: UnwinderNative<Vec<u8>, MustNotAllocateDuringUnwind>,
+    tables: UnwinderNative<Vec<u8>>,
     cache: CacheNative<MustNotAllocateDuringUnwind>,
     /// The memory of this process. A wrong address is an error in this file, but would be a crash as a pointer.
     memory: File,

@@ -113,7 +113,7 @@ impl Dates {
 
     /// The start of the period that lies some periods after a date. It is not midnight where daylight saving skips that.
     fn start_ms(&self, date: Date, periods: i32) -> Option<u64> {
-        let start = self.later(date, periods)?.to_zoned(self.zone.clone()).ok()?;
+        let start = self.later(date, periods)?.to_zoned_datetime(self.zone.clone()).ok()?;
         Some(start.timestamp().as_millisecond().try_into().unwrap_or(0))
     }
 
