@@ -2,7 +2,7 @@
 //!
 //! This crate has no clock, sockets, files, threads or logging, and no floats in state. Time, randomness and the
 //! network are arguments. The logic is therefore the same on every replica, testable in milliseconds, and replayable on
-//! recorded history.
+//! recorded history. Clippy enforces this with the lists in this crate's `.clippy.toml`.
 //!
 //! Read it in this order:
 //!
@@ -17,10 +17,10 @@
 //! `legacy` has the rules of judgement, of the pool and of the config file that only earlier feature levels use.
 //!
 //! Invariant: the kernel verifies signatures and never signs.
-#![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
 // A new command or state must be considered in every rule that it meets.
 #![warn(clippy::wildcard_enum_match_arm)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests read files and clocks"))]
 
 extern crate alloc;
 

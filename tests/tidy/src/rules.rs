@@ -64,14 +64,25 @@ fn every_crate_inherits_lints_and_versions_from_the_workspace() {
             for (name, value) in table(&manifest, kind).into_iter().flatten() {
                 let inherited = value.as_table().and_then(|t| t.get("workspace")).and_then(Value::as_bool);
                 let by_path = folder.starts_with("plugins") && value.as_table().is_some_and(|t| t.contains_key("path"));
-                // A crate cannot switch off the default features of an inherited entry, and these two need std.
-                let without_std = folder == "host/kernel" && ["serde", "serde_json"].contains(&name.as_str());
                 assert!(
-                    inherited == Some(true) || by_path || without_std,
+                    inherited == Some(true) || by_path,
                     "{folder}: {name}: set the version in the root Cargo.toml, and write `{name}.workspace = true` here"
                 );
             }
         }
+    }
+}
+
+/// Clippy reads only the nearest file, so a setting that the kernel's file lacks would not apply there.
+#[test]
+fn the_kernel_has_all_clippy_settings_and_bans_clocks_and_io() {
+    let common = std::fs::read_to_string(root().join(".clippy.toml")).unwrap();
+    let kernel = std::fs::read_to_string(root().join("host/kernel/.clippy.toml")).unwrap();
+    for line in common.lines().filter(|line| !line.starts_with('#')) {
+        assert!(kernel.contains(line), "add this line to host/kernel/.clippy.toml: {line}");
+    }
+    for path in ["std::time::SystemTime", "jiff::Timestamp::now", "std::fs::File", "std::collections::HashMap"] {
+        assert!(kernel.contains(&format!("path = \"{path}\"")), "host/kernel/.clippy.toml must ban {path}");
     }
 }
 
