@@ -113,15 +113,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_the_calendar_has_them() {
-        for ms in (0..20_000_000_000_000).step_by(999_983_321) {
-            let time = Timestamp::from_millisecond(ms).unwrap();
-            assert_eq!(format_utc(ms.unsigned_abs()), time.strftime("%Y-%m-%d %H:%M:%SZ").to_string());
-        }
-        assert_eq!([951_782_400_000, u64::MAX].map(format_utc), ["2000-02-29 00:00:00Z", "-"]);
-    }
-
-    #[test]
     fn a_time_is_read_if_it_has_one_meaning() {
         for text in
             ["1970-01-01T10:00Z", "1970-01-01 10:00 UTC", "1970-01-01 11:00 +01:00", "1970-01-01 05:00:00 -0500"]

@@ -4,6 +4,9 @@ use alloc::format;
 use alloc::string::{String, ToString as _};
 use alloc::vec::Vec;
 use core::fmt::{self, Display};
+use core::time::Duration;
+
+use jiff::civil::DateTime;
 
 /// A duration, rounded down to two units; below a minute, to a tenth of a second.
 pub fn format_duration(ms: u64) -> String {
@@ -53,42 +56,17 @@ pub fn rounds(count: u64) -> String {
 
 /// A time (ms since 1970) in UTC; `-` beyond the year 9999.
 pub fn format_utc(ms: u64) -> String {
-    // Years are counted from March, so that a leap day is the last day. 400 years have 146,097 days.
-    let days = ms / 86_400_000 + 719_468;
-    let seconds = ms / 1000 % 86_400;
-    let era = days / 146_097;
-    let day = days % 146_097;
-    let year = (day - day / 1460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-
-    let year = 400 * era + year + month / 10;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let month = (month + 2) % 12 + 1;
-
-    if year > 9999 {
-        return "-".into();
+    // A `Timestamp` would end a day before the year 9999 does, and stored texts must not change.
+    const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
+    match EPOCH.checked_add(Duration::from_millis(ms)) {
+        Ok(time) => time.strftime("%Y-%m-%d %H:%M:%SZ").to_string(),
+        Err(_) => "-".into(),
     }
-    format!("{year}-{month:02}-{day:02} {:02}:{:02}:{:02}Z", seconds / 3600, seconds / 60 % 60, seconds % 60)
 }
 
 /// Bytes as lowercase hex digits, which are only formatted if they are shown.
 pub fn hex(bytes: &[u8]) -> impl Display {
-    let digit = |value: u8| if value < 10 { b'0' + value } else { b'a' + (value - 10) };
-
-    // A key is written in one piece, so that its `String` is allocated once.
-    fmt::from_fn(move |f| {
-        for piece in bytes.chunks(32) {
-            let mut pairs = [[0; 2]; 32];
-            for (pair, byte) in pairs.iter_mut().zip(piece) {
-                *pair = [digit(byte >> 4), digit(byte & 15)];
-            }
-
-            let (digits, _unused) = pairs.as_flattened().split_at(2 * piece.len());
-            f.write_str(str::from_utf8(digits).expect("hex digits are ASCII"))?;
-        }
-        Ok(())
-    })
+    fmt::from_fn(move |f| f.write_str(&hex::encode(bytes)))
 }
 
 /// Joins the first eight items with commas, and counts the others, so that a message stays short.
@@ -110,6 +88,21 @@ mod tests {
         for byte in bytes {
             expected += &format!("{byte:02x}");
             assert_eq!(format!("{}", hex(&bytes[..=usize::from(byte)])), expected);
+        }
+    }
+
+    /// The state stores and hashes texts with times, so a new version of the library must write the same ones.
+    #[test]
+    fn times_have_one_form_up_to_the_year_9999() {
+        for (ms, text) in [
+            (0, "1970-01-01 00:00:00Z"),
+            (951_782_400_999, "2000-02-29 00:00:00Z"),
+            (4_107_542_400_000, "2100-03-01 00:00:00Z"),
+            (253_402_300_799_999, "9999-12-31 23:59:59Z"),
+            (253_402_300_800_000, "-"),
+            (u64::MAX, "-"),
+        ] {
+            assert_eq!(format_utc(ms), text);
         }
     }
 

@@ -9,6 +9,7 @@ use core::fmt;
 use core::ops::RangeInclusive;
 use core::str::FromStr;
 
+use hex::FromHexError;
 use minicbor::{Decode, Encode};
 
 use crate::base::format::hex;
@@ -72,19 +73,14 @@ impl fmt::Display for ParseIdError {
 impl core::error::Error for ParseIdError {}
 
 fn from_hex<const N: usize>(text: &str) -> Result<[u8; N], ParseIdError> {
-    let digits = text.as_bytes();
-    if digits.len() != 2 * N {
-        return Err(ParseIdError::Length { expected: 2 * N, found: text.chars().count() });
-    }
-
     let mut bytes = [0; N];
-    for (i, (byte, pair)) in bytes.iter_mut().zip(digits.chunks_exact(2)).enumerate() {
-        for (j, digit) in pair.iter().enumerate() {
-            let value = (*digit as char).to_digit(16).ok_or(ParseIdError::NotHex { at: 2 * i + j })?;
-            *byte = (*byte << 4) | value as u8;
+    match hex::decode_to_slice(text, &mut bytes) {
+        Ok(()) => Ok(bytes),
+        Err(FromHexError::InvalidHexCharacter { index, .. }) => Err(ParseIdError::NotHex { at: index }),
+        Err(FromHexError::OddLength | FromHexError::InvalidStringLength) => {
+            Err(ParseIdError::Length { expected: 2 * N, found: text.chars().count() })
         }
     }
-    Ok(bytes)
 }
 
 /// A key or digest as people copy it: its digits, and whether `sha256:` precedes them.

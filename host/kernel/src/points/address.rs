@@ -135,11 +135,7 @@ impl PayoutAddress {
     /// The bytes of an Ethereum address; `None` for any other.
     pub fn ethereum(&self) -> Option<[u8; 20]> {
         let digits = self.0.strip_prefix("0x").filter(|digits| is_ethereum_digits(digits))?;
-        let mut bytes = [0; 20];
-        for (at, byte) in bytes.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(digits.get(2 * at..2 * at + 2)?, 16).ok()?;
-        }
-        Some(bytes)
+        hex::FromHex::from_hex(digits).ok()
     }
 }
 
