@@ -3,11 +3,10 @@
 use std::io;
 use std::path::Path;
 
+use api::view::Unit;
 use config::{Config, Storage};
 use follower::BudgetSource;
 use kernel::records::budget::Budget;
-
-use crate::text::pluralize;
 
 /// A follower's budget on the disk of `folder`; `None` if nothing limits it.
 pub(crate) fn measure(config: &Config, folder: &Path) -> io::Result<Option<Budget>> {
@@ -17,7 +16,7 @@ pub(crate) fn measure(config: &Config, folder: &Path) -> io::Result<Option<Budge
 
 /// The size of a budget, and what sets it.
 pub(crate) fn describe(budget: Budget) -> String {
-    let size = size_text(budget.bytes);
+    let size = Unit::Bytes.readable(budget.bytes, 0);
     match (budget.bytes, budget.reserve_bytes) {
         (_, Some(reserve)) => format!("{size} for records, to keep {} MiB of the disk free", reserve >> 20),
         (0, None) => format!("{size} for records, because records.keep is \"none\""),
@@ -32,14 +31,6 @@ pub(crate) fn announcement(config: &Config) -> String {
         Ok(Some(budget)) => format!("its budget {place}: {}", describe(budget)),
         Ok(None) => format!("its budget {place}: no limit for records, because records.keep_bytes is 0"),
         Err(error) => format!("warning: cannot measure the free space of {}: {error}", config.data_dir.display()),
-    }
-}
-
-fn size_text(bytes: u64) -> String {
-    match bytes.trailing_zeros() {
-        30..64 => format!("{} GiB", bytes >> 30),
-        20..30 => format!("{} MiB", bytes >> 20),
-        _ => pluralize(&bytes, "byte", "bytes"),
     }
 }
 
