@@ -140,8 +140,7 @@ fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>
 }
 
 fn table(page: &view::Objections) -> Columns {
-    let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"])
-        .hiding_first(&["number", "time"]);
+    let mut columns = Columns::new(&["name", "key", "number", "time", "status", "contests", "reason"]);
     for row in &page.objections {
         let reason = field(&row.reason);
         let name = field(&row.name);

@@ -107,7 +107,7 @@ impl List {
 
 fn table(page: &RecordsPage) -> Columns {
     let headings = ["sequence", "digest", "author", "state", "bytes", "ordered", "reason"];
-    let mut columns = Columns::new(&headings).hiding_first(&["ordered"]);
+    let mut columns = Columns::new(&headings);
     for record in &page.records {
         columns.row([
             field(&record.sequence),

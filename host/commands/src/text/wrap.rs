@@ -1,6 +1,7 @@
 //! Fits text into the width of a terminal. All results are free of control characters.
 
 use kernel::base::plain;
+use textwrap::{Options, WordSplitter};
 use unicode_width::UnicodeWidthChar as _;
 
 /// Indentation of a continued line that has no column to align with.
@@ -44,7 +45,7 @@ pub fn truncate(line: &str, width: usize) -> String {
     width.checked_sub(1).map_or_else(String::new, |kept| format!("{}…", split_at_width(&line, kept).0))
 }
 
-/// Breaks a line at spaces, and words that are too long at a comma or anywhere. If the line has two columns, such as
+/// Breaks a line at spaces, and words that are too long anywhere. If the line has two columns, such as
 /// a command and its description, the text continues in the second column.
 pub fn wrap(line: &str, width: usize) -> Vec<String> {
     let line = sanitize(line);
@@ -54,45 +55,10 @@ pub fn wrap(line: &str, width: usize) -> Vec<String> {
 
 /// Like [`wrap`], but all further lines have this indentation.
 pub fn wrap_with_indent(line: &str, width: usize, indent: usize) -> Vec<String> {
-    let line = sanitize(line);
-    let mut lines = Vec::new();
-    let mut rest = line.trim_end();
-
-    loop {
-        let further_width = width.saturating_sub(indent);
-        let indent = if lines.is_empty() { 0 } else { indent };
-        let (mut head, mut tail) = split_at_width(rest, width.saturating_sub(indent));
-        if head.is_empty() {
-            // The line is empty, or the window is narrower than one character.
-            lines.push(String::new());
-            return lines;
-        }
-
-        if !tail.is_empty()
-            && !tail.starts_with(' ')
-            && let Some(space) =
-                head.rfind(' ').filter(|space| *space >= head.len() / 2 || next_word_fits(rest, *space, further_width))
-        {
-            (head, tail) = rest.split_at(space);
-        } else if !tail.is_empty()
-            && !tail.starts_with(' ')
-            && let Some(comma) = head.rfind(',').filter(|comma| *comma >= head.len() / 2)
-        {
-            (head, tail) = rest.split_at(comma + 1);
-        }
-
-        lines.push(format!("{:indent$}{}", "", head.trim_end()));
-        rest = tail.trim_start();
-        if rest.is_empty() {
-            return lines;
-        }
-    }
-}
-
-/// Whether the word after the space at `at` fits into a line of its own.
-fn next_word_fits(text: &str, at: usize, width: usize) -> bool {
-    let (before, after) = text.split_at(at);
-    !before.trim().is_empty() && after.split_whitespace().next().is_some_and(|word| text_width(word) <= width)
+    let indent = " ".repeat(indent);
+    // A break after a hyphen would split names and options.
+    let options = Options::new(width).subsequent_indent(&indent).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::wrap(&sanitize(line), options).into_iter().map(String::from).collect()
 }
 
 /// The cell at which the text continues after the first gap of two or more spaces.
@@ -114,9 +80,9 @@ mod tests {
 
     #[test]
     fn long_words_and_wide_characters_lose_nothing() {
-        assert_eq!(wrap("0123456789abcdef", 8), ["01234567", "  89abcd", "  ef"]);
-        assert_eq!(wrap("{a:1,b:2,c:3}", 11), ["{a:1,b:2,", "  c:3}"]);
-        assert_eq!(wrap("日本語の名前", 7), ["日本語", "  の名", "  前"]);
+        assert_eq!(wrap("0123456789abcdef", 8), ["012345", "  6789ab", "  cdef"]);
+        assert_eq!(wrap("node home-10", 11), ["node", "  home-10"]);
+        assert_eq!(wrap("日本語の名前", 7), ["日本", "  語の", "  名前"]);
         assert_eq!(truncate("日本語の名前", 6), "日本…");
     }
 

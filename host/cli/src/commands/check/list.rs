@@ -167,7 +167,7 @@ fn count(rows: &[Row], outcome: CheckOutcome) -> usize {
 }
 
 fn report_text(rows: &[Row], skipped: &SkippedLines) -> String {
-    let mut columns = Columns::new(&["result", "line", "url", "time", "cause"]).hiding_first(&["time", "line"]);
+    let mut columns = Columns::new(&["result", "line", "url", "time", "cause"]);
     for Row { line, url, outcome, view, address, has_several_addresses, redirect, warning, .. } in rows {
         let target = redirect.as_ref().map(|target| format!("; redirects to {target}")).unwrap_or_default();
         let failed_at = address.filter(|_| *has_several_addresses && *outcome == CheckOutcome::Failed);

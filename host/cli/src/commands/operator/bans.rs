@@ -95,8 +95,7 @@ fn cure_text(cure: &str, mut names: Vec<String>) -> String {
 }
 
 fn bans_text(answer: &view::Bans) -> String {
-    let mut columns = Columns::new(&["round", "name", "key", "until", "active", "by", "policy", "reason"])
-        .hiding_first(&["policy", "round"]);
+    let mut columns = Columns::new(&["round", "name", "key", "until", "active", "by", "policy", "reason"]);
     for BanView { began: ban, active, over } in &answer.bans {
         columns.row([
             field(&ban.round),

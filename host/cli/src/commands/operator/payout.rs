@@ -167,7 +167,7 @@ fn list_text(answer: &Payouts) -> String {
     let columns = table(headings, &answer.payouts.iter().map(row).collect::<Vec<_>>());
     format!(
         "{}\nall payouts together, without returned rows: {}\n",
-        columns.hiding_first(&["last round", "closed"]).text(""),
+        columns.text(""),
         pluralize(&answer.total_points, "point", "points")
     )
 }
@@ -209,7 +209,7 @@ fn rows_text<'a>(rows: impl IntoIterator<Item = &'a PayoutRowView>) -> String {
     };
 
     let rows: Vec<_> = rows.into_iter().map(cells).collect();
-    table(["node", "points", "amount", "address", "note"], &rows).hiding_first(&["amount", "points"]).text("no rows")
+    table(["node", "points", "amount", "address", "note"], &rows).text("no rows")
 }
 
 fn row_name(row: &PayoutRowView) -> String {

@@ -68,7 +68,7 @@ fn rounds_text(answer: &view::Rounds) -> String {
         titles.push("checks");
     }
 
-    let mut columns = Columns::new(&titles).hiding_first(&["ban", "reward"]);
+    let mut columns = Columns::new(&titles);
     for round in &answer.rounds {
         let nodes = round.nodes;
         let mut cells = vec![field(&round.round), time(round.time_ms), field(&nodes.up), field(&nodes.down)];

@@ -134,7 +134,7 @@ pub(super) fn sorted_nodes_text(nodes: &[NodeView], uptimes: Option<&Uptimes>, s
     }
     add("cause", &cause_text);
 
-    let mut columns = Columns::new(&headings).hiding_first(&["data", "list", "role", "key", "labels"]);
+    let mut columns = Columns::new(&headings);
     for row in rows {
         columns.row(row);
     }
