@@ -155,17 +155,8 @@ pub fn note(text: &str) {
 
 /// Writes complete lines to standard error.
 pub fn write_note(text: &str) {
-    write_to_stderr(&plain::lines(text));
-}
-
-/// Overwrites the current line of standard error.
-pub fn write_progress(line: &str) {
-    write_to_stderr(&format!("\r{}", plain::line(line)));
-}
-
-fn write_to_stderr(text: &str) {
     // If standard error is closed, the error cannot be shown anywhere.
-    let _ = std::io::stderr().lock().write_all(text.as_bytes());
+    let _ = std::io::stderr().lock().write_all(plain::lines(text).as_bytes());
 }
 
 /// Names and their values, one pair per line.

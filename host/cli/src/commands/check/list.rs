@@ -25,7 +25,7 @@ use super::report::{redirect_hint, redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
 use crate::list_file::{ListFile, SkippedLines, unusable_rows};
-use crate::progress_bar::ProgressBar;
+use crate::progress_bar::progress_bar;
 
 /// How to check the services of a list.
 pub struct ListCheck {
@@ -114,12 +114,12 @@ impl ListCheck {
     }
 
     async fn check_all(&self, targets: Vec<Target<'_>>) -> Result<Vec<Row>, Failure> {
-        let mut bar = ProgressBar::counting("URLs", targets.len() as u64);
+        let bar = progress_bar("URLs", targets.len() as u64);
         let mut rows = Vec::new();
         let mut results = stream::iter(targets).map(|target| self.check_one(target)).buffer_unordered(self.concurrency);
         while let Some(row) = results.try_next().await? {
             rows.push(row);
-            bar.show(rows.len() as u64);
+            bar.set_position(rows.len() as u64);
         }
 
         Ok(rows)

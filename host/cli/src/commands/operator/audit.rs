@@ -2,7 +2,7 @@
 
 mod report;
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -11,7 +11,6 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
-use commands::text::{pluralize, write_note, write_progress};
 use local::files;
 use node::audit::{AuditError, AuditResult, audit};
 use report::{text, to_json};
@@ -20,6 +19,7 @@ use store::{Backup, Disk, Store, StoreError};
 use supernode::restore::open_backup;
 
 use super::cluster::restore::restore_failure;
+use crate::progress_bar::progress_bar;
 
 /// Derive every balance and standing again from the history
 ///
@@ -57,17 +57,12 @@ impl Audit {
 
         let engine = crate::commands::author::component::create_engine()?;
 
-        let is_terminal = std::io::stderr().is_terminal();
-        let mut shown = None;
+        let bar = progress_bar("rounds", 0);
         let result = audit(&store, engine, &mut |done, all| {
-            let percent = done.saturating_mul(100) / all.max(1);
-            if is_terminal && shown.replace(percent) != Some(percent) {
-                write_progress(&format!("auditing {}: {percent} %", pluralize(&all, "round", "rounds")));
-            }
+            bar.set_length(all);
+            bar.set_position(done);
         });
-        if shown.is_some() {
-            write_note("\n");
-        }
+        bar.finish_and_clear();
 
         let result = result.map_err(|error| match error {
             AuditError::Store(error) => store_failed(error),

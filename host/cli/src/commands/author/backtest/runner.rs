@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use policy::Purpose;
 
 use super::candidates::Library;
-use crate::progress_bar::ProgressBar;
+use crate::progress_bar::progress_bar;
 
 /// Most rounds in a batch: enough to keep a run's state in the processor's cache, and few enough for a steady bar.
 const BATCH_ROUNDS: usize = 16;
@@ -58,7 +58,7 @@ impl Plan {
     ) -> Result<Vec<RunPair>, Failure> {
         let mut pairs: Vec<RunPair> =
             runs.into_iter().map(|guarded| RunPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
-        let mut bar = ProgressBar::new(self.rounds);
+        let bar = progress_bar("rounds", self.rounds);
         let is_running = |run: &Run| run.score().rollback_round.is_none();
 
         while pairs.iter().any(|pair| pair.unguarded.iter().chain([&pair.guarded]).any(is_running)) {
@@ -67,7 +67,7 @@ impl Plan {
                 break;
             }
             in_parallel(self.jobs(&mut pairs), self.threads, |job| job.run(&batch, library))?;
-            bar.show(pairs.iter().map(|pair| pair.guarded.score().rounds).max().unwrap_or_default());
+            bar.set_position(pairs.iter().map(|pair| pair.guarded.score().rounds).max().unwrap_or_default());
         }
 
         match pairs.iter().find(|pair| is_running(&pair.guarded) && pair.guarded.score().rounds != self.rounds) {

@@ -17,7 +17,7 @@ use super::history::History;
 use super::plot::Plot;
 use super::runner::{in_parallel, machine_fault};
 use super::{ACTIVE, Results};
-use crate::progress_bar::ProgressBar;
+use crate::progress_bar::progress_bar;
 
 /// Batches that are in memory at a time.
 const BATCHES: usize = 32;
@@ -45,14 +45,14 @@ pub fn run(
         config_notes: Vec::new(),
     };
 
-    let mut bar = ProgressBar::new(history.rounds());
+    let bar = progress_bar("rounds", history.rounds());
     let mut batches = Vec::new();
     while let Some((index, command)) = history.next_entry()? {
         batches.extend(PastBatch::replay(&mut state, index, &command));
         if batches.len() == BATCHES {
             report.add(&std::mem::take(&mut batches), threads)?;
         }
-        bar.show(state.meta.settled.0.saturating_sub(first));
+        bar.set_position(state.meta.settled.0.saturating_sub(first));
     }
 
     report.add(&batches, threads)?;
