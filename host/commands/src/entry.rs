@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::text::{fit_terminal, print, print_coloured};
-use crate::{files, help, lists, orphans, renaming, suggest};
+use crate::{files, help, lists, orphans, renaming};
 
 /// Parses the command line as `C`, passes it to `run`, prints a failure, and returns the exit code.
 pub fn main<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Failure>) -> ExitCode {
@@ -45,7 +45,7 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
             return ExitCode::from(2);
         }
         // clap also returns the text of `--help` and `--version` as an error.
-        Err(text) => (print_coloured(&help::fit_usage(&text.render().ansi().to_string())).map(done), Format::Table),
+        Err(text) => (print_coloured(&text.render().ansi().to_string()).map(done), Format::Table),
     };
 
     exit_code(outcome, format)
@@ -73,14 +73,13 @@ fn exit_code(outcome: Result<ExitCode, Failure>, format: Format) -> ExitCode {
 
 /// A program's commands with their help and the checks of their paths, as that program has them.
 pub fn definition(program: &Program, command: Command) -> Command {
-    help::arrange(renaming::adapt(program, files::check_paths(command)))
+    help::fit_examples(renaming::adapt(program, files::check_paths(command))).max_term_width(help::WIDTH)
 }
 
 /// Parses the command line. Also returns the output format, in which a failure is printed.
 fn parse<C: Parser>(mut command: Command, arguments: &[OsString]) -> Result<(C, Format), clap::Error> {
     let arguments = lists::without_word(expand_json(&command, arguments.to_vec()));
-    let matches = command.try_get_matches_from_mut(&arguments);
-    let matches = matches.map_err(|error| suggest::add_tip(&command, &arguments, error))?;
+    let matches = command.try_get_matches_from_mut(&arguments)?;
     let format = output_format(&matches);
     let cli = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
     Ok((cli, format))
@@ -92,7 +91,7 @@ fn expand_json(program: &Command, mut arguments: Vec<OsString>) -> Vec<OsString>
     let rest = arguments.split_off(arguments.iter().position(|word| word == "--").unwrap_or(arguments.len()));
     if arguments.iter().any(|word| word == "--json") {
         arguments.retain(|word| word != "--json");
-        let (command, ..) = suggest::innermost(program, &arguments);
+        let command = innermost(program, &arguments);
         let has = |option: &&str| command.get_arguments().any(|argument| argument.get_long() == Some(*option));
         if let Some(option) = ["output", "log-format"].into_iter().find(has)
             && !asks_for_json(&arguments)
@@ -102,6 +101,16 @@ fn expand_json(program: &Command, mut arguments: Vec<OsString>) -> Vec<OsString>
     }
 
     [arguments, rest].concat()
+}
+
+/// The innermost command that a command line names.
+fn innermost<'a>(program: &'a Command, arguments: &[OsString]) -> &'a Command {
+    let mut command = program;
+    for word in arguments.iter().skip(1).filter(|word| *word != "help") {
+        let Some(inner) = command.find_subcommand(word) else { break };
+        command = inner;
+    }
+    command
 }
 
 /// The `--output` option of the command that runs, which is the innermost one.
@@ -204,31 +213,10 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_word_is_blamed_instead_of_its_argument() {
-        let error = parse_line("nodes add https://mirror.example/").unwrap_err().to_string();
-        assert!(error.starts_with("error: unrecognized subcommand 'add'"), "{error}");
-    }
-
-    #[test]
-    fn a_wrong_word_gets_one_tip() {
-        for (line, tip) in [
-            ("statsu", "did you mean `pingward status`?"),
-            ("help earn", "did you mean `pingward earnings`?"),
-            ("set", "did you mean `pingward nodes set`?"),
-            ("nodes sett a", "did you mean `pingward nodes set`?"),
-            ("nodes add https://mirror.example/", "`pingward nodes sync FILE`"),
-            ("unban a", "`pingward bans lift`"),
-            ("logs", "`pingward events`"),
-            ("uptime", "`pingward nodes NODE`"),
-            ("console", "in a browser"),
-            ("login", "--token-file"),
-            ("payout", "only the program `pingward`"),
-            ("earnings --month 2026-11", "--from"),
-            ("nodes --lmit 5", "--limit"),
-        ] {
+    fn a_typo_gets_a_tip() {
+        for (line, tip) in [("statsu", "'status'"), ("nodes --lmit 5", "'--limit'")] {
             let error = parse_line(line).unwrap_err().to_string();
-            let tips: Vec<&str> = error.lines().filter(|line| line.contains("tip:")).collect();
-            assert!(tips.len() == 1 && tips[0].contains(tip), "{line}: {error}");
+            assert!(error.lines().any(|line| line.contains("tip:") && line.contains(tip)), "{line}: {error}");
         }
     }
 }

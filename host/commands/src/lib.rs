@@ -2,7 +2,7 @@
 //!
 //! A command is a struct that clap fills from the command line, with a method `run`. Its doc comments are its help.
 //! Most commands send a request with the [`client`], and print the answer as text or JSON. Results go to standard
-//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs and in a group of [`help`].
+//! output, notes and logs to standard error. To add a command, copy `owner/retire.rs`, and list it in the programs.
 //!
 //! | module | contains |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | [`read`] | `status`, `nodes`, `explain` and `events` |
 //! | [`records`] | `record`, `statement`, `verify` and `validators` |
 //! | [`options`] | options that several commands have, such as `--api` and `--output` |
-//! | [`help`], [`lists`] | the groups and the layout of the help, and the word `list` |
+//! | [`help`], [`lists`] | the examples in the help, and the word `list` |
 //! | [`client`], [`failure`], [`text`] | the client for the REST API, errors with hints, and output |
 //! | [`stream`] | streams of events that reconnect |
 //!
@@ -47,7 +47,6 @@ pub mod signed;
 pub mod skipped_lines;
 pub mod spreadsheet;
 pub mod stream;
-mod suggest;
 pub mod super_url;
 pub mod text;
 pub mod version;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Command as Clap;
-use commands::help::{WIDTH, fit_usage};
+use commands::help::WIDTH;
 use commands::lists::{LISTS, without_word};
 use commands::options::connection::HEADING;
 
@@ -142,7 +142,7 @@ fn all_help() -> Vec<(String, String)> {
     walk(&Cli::command(), "pingward", &mut |command, path| {
         if !command.is_hide_set() {
             let help = program.try_get_matches_from_mut(path.split(' ').chain(["--help"])).unwrap_err();
-            all.push((path.to_owned(), fit_usage(&help.to_string())));
+            all.push((path.to_owned(), help.to_string()));
         }
     });
     all
@@ -177,33 +177,23 @@ fn the_help_equals_its_snapshot() {
 }
 
 #[test]
-fn the_help_fits_a_terminal_and_every_command_has_a_group() {
+fn the_help_fits_a_terminal() {
     let all = all_help();
-    let wide: Vec<&str> =
-        all.iter().flat_map(|(_, help)| help.lines()).filter(|line| line.chars().count() > WIDTH).collect();
+    // clap does not wrap the usage.
+    let blocks = all.iter().flat_map(|(_, help)| help.split("\n\n")).filter(|block| !block.starts_with("Usage:"));
+    let wide: Vec<&str> = blocks.flat_map(str::lines).filter(|line| line.chars().count() > WIDTH).collect();
     assert_eq!(wide, [""; 0]);
-    assert!(all.iter().all(|(_, help)| !help.contains("Other commands:")), "add it to a group in commands::help");
 }
 
 #[test]
-fn the_first_help_fits_one_screen_and_the_long_help_has_every_command() {
-    let help = |line: &str| {
-        let program = commands::definition(&PROGRAM, Cli::command()).term_width(WIDTH);
-        program.try_get_matches_from(line.split(' ')).unwrap_err().to_string()
-    };
-
-    let first = help("pingward");
-    let long = help("pingward --help");
-    assert_eq!((&first, &long), (&help("pingward -h"), &help("pingward help")));
-
-    // The shell's prompt takes the 24th line.
-    assert!(first.lines().count() < 24 && first.lines().all(|line| line.chars().count() <= WIDTH), "{first}");
-    assert!(first.contains("\n  demo ") && first.contains("`pingward --help` lists all commands"), "{first}");
+fn the_bare_program_lists_every_command_and_says_where_to_start() {
+    let program = commands::definition(&PROGRAM, Cli::command()).term_width(WIDTH);
+    let help = program.try_get_matches_from(["pingward"]).unwrap_err().to_string();
 
     for command in Cli::command().get_subcommands().filter(|command| !command.is_hide_set()) {
-        assert!(long.contains(&format!("\n  {} ", command.get_name())), "{} in {long}", command.get_name());
+        assert!(help.contains(&format!("\n  {} ", command.get_name())), "{} in {help}", command.get_name());
     }
-    assert!(long.contains("Exit codes") && !long.contains("Common commands"), "{long}");
+    assert!(help.contains("Start here:") && help.contains("Exit codes"), "{help}");
 }
 
 #[test]
