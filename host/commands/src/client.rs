@@ -1,4 +1,4 @@
-//! A small HTTP client for the REST API, over TCP, TLS or the admin socket. A JSON answer has a size limit.
+//! The client for the REST API, over TCP, TLS or the admin socket. A JSON answer has a size limit.
 //! Requests and answers may take any time, but data must keep moving.
 
 mod body;
@@ -13,6 +13,7 @@ mod response;
 mod signed;
 pub(crate) mod tls;
 mod token;
+pub(crate) mod transport;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -27,8 +28,7 @@ pub use download::Download;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::header::{ACCEPT, ETAG, IF_NONE_MATCH};
 use http::uri::Authority;
-use http::{HeaderName, HeaderValue, Method, Response, StatusCode, Uri};
-use hyper::body::Incoming;
+use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
@@ -37,6 +37,8 @@ use key::ReaderKey;
 pub(crate) use key::key_token;
 use password::basic_authorization;
 pub(crate) use password::without_password;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqwest::Response;
 pub(crate) use response::unreadable;
 use response::{collect, parse_response};
 pub use response::{decode, is_bad_request};
@@ -96,12 +98,11 @@ enum Target {
 }
 
 impl Target {
-    /// The host and port as in a URL, which is also the `Host` header.
+    /// The host and port as in a URL.
     fn authority(&self) -> String {
         match self {
             Self::Tcp { is_tls, host, port, .. } => {
                 let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
-                // Browsers omit the default port too, and some proxies choose the site by the exact header.
                 if *is_tls && *port == HTTPS_PORT { host } else { format!("{host}:{port}") }
             }
             Self::Unix(_) => "localhost".into(),
@@ -146,7 +147,7 @@ impl ApiClient {
 
     /// Creates a client for a port with TLS on this machine. It checks no certificate, so never give it a token.
     pub(crate) fn own_tls_port(address: SocketAddr) -> Result<Self, Failure> {
-        Ok(Self { tls: Tls::for_own_node()?, ..Self::url(&format!("https://{address}"))? })
+        Ok(Self { tls: Tls::for_own_node(), ..Self::url(&format!("https://{address}"))? })
     }
 
     /// Creates a client over the node's admin socket.
@@ -390,7 +391,7 @@ impl ApiClient {
     }
 
     /// Requests a route whose successful answer the caller reads as it arrives.
-    async fn open(&self, route: &str, accept: &str, after: Option<&str>) -> Result<Response<Incoming>, Failure> {
+    async fn open(&self, route: &str, accept: &str, after: Option<&str>) -> Result<Response, Failure> {
         let mut headers = vec![(ACCEPT, accept), (end_mark::HEADER, "true")];
         headers.extend(after.map(|id| (HeaderName::from_static("last-event-id"), id)));
         let response = self.send_with_headers(Method::GET, route, None, &headers).await?;
@@ -451,11 +452,8 @@ fn with_parameter(route: &str, parameter: &str) -> String {
 
 /// A text as the value of a parameter in a URL.
 pub fn query_text(text: &str) -> String {
-    let escape = |byte: u8| {
-        let is_plain = byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-        if is_plain { char::from(byte).to_string() } else { format!("%{byte:02X}") }
-    };
-    text.bytes().map(escape).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The parameters that have a value, each as `&name=value`.

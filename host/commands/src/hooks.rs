@@ -85,10 +85,11 @@ pub fn start(config: &NotifyConfig, state: Option<&Path>) -> Notifier {
 #[cfg(test)]
 mod tests {
     use config::WebhookUrl;
-    use http_body_util::BodyExt as _;
-    use notify::delivery::FailureKind::{Refused, Temporary, Unexplained};
+    use notify::delivery::FailureKind::{Refused, Temporary, Unexplained, Unreachable};
     use notify::delivery::MAIL_BYTES;
     use notify::{Kind, Notification};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
 
     use super::*;
 
@@ -98,19 +99,54 @@ mod tests {
 
     #[test]
     fn only_a_status_that_may_change_is_retried() {
-        let result = |status: u16| webhook::check_status(&http::Response::builder().status(status).body(()).unwrap());
+        let result =
+            |status: u16| webhook::check_status(&http::Response::builder().status(status).body("").unwrap().into());
         let kinds = [302, 404, 429, 503, 500].map(|status| result(status).unwrap_err().kind);
 
         assert!(result(204).is_ok());
         assert_eq!(kinds, [Refused, Refused, Temporary, Temporary, Unexplained]);
     }
 
-    #[tokio::test]
-    async fn the_request_for_google_chat_has_only_the_text() {
+    #[test]
+    fn the_request_for_google_chat_has_only_the_text() {
         let webhook = Webhook::new(WebhookUrl::parse("https://chat.googleapis.com?key=1").unwrap());
         let request = webhook.request(&message("hello")).unwrap();
-        assert_eq!(request.uri(), "/?key=1");
-        assert_eq!(request.into_body().collect().await.unwrap().to_bytes(), r#"{"text":"pingward: hello"}"#);
+        assert_eq!(request.url().as_str(), "https://chat.googleapis.com/?key=1");
+        assert_eq!(request.body().unwrap().as_bytes().unwrap(), br#"{"text":"pingward: hello"}"#);
+    }
+
+    #[tokio::test]
+    async fn a_webhook_follows_no_redirect_and_no_error_has_its_url() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/secret?m={{{{.secret}}}}", listener.local_addr().unwrap());
+        let hook = Hook::Webhook(Webhook::new(WebhookUrl::parse(&url).unwrap()));
+        let message = message("hello");
+
+        for (answer, kind, text) in [
+            (
+                "HTTP/1.1 307 -\r\nlocation: /secret/2\r\ncontent-length: 0\r\n\r\n",
+                Refused,
+                "redirects are not followed",
+            ),
+            ("HTTP/1.1 404 -\r\ncontent-length: 7\r\n\r\n/secret", Refused, "404"),
+            ("SSH-2.0-secret\r\n\r\n", Unexplained, "no HTTP answer"),
+            ("", Unexplained, "no HTTP answer"),
+        ] {
+            let server = async {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut request = vec![0; 4_096];
+                let length = stream.read(&mut request).await.unwrap();
+                assert!(request[..length].starts_with(b"POST /secret?m={{.secret}} HTTP/1.1\r\n"));
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            };
+            let error = tokio::join!(server, hook.deliver(&message)).1.unwrap_err();
+            assert!(error.kind == kind && error.message.contains(text), "{error:?}");
+            assert!(!error.message.contains("secret"), "{error:?}");
+        }
+
+        drop(listener);
+        let error = hook.deliver(&message).await.unwrap_err();
+        assert!(error.kind == Unreachable && !error.message.contains("secret"), "{error:?}");
     }
 
     #[tokio::test]

@@ -104,6 +104,7 @@ fn api_behind_a_tls_proxy_with_a_private_certificate_works() {
     let output = Command::new(program())
         .args(["status", "--output", "json", "--api", &url])
         .env("SSL_CERT_FILE", &file)
+        .env("NO_PROXY", "localhost")
         .stdin(Stdio::null())
         .output()
         .unwrap();

@@ -48,6 +48,7 @@ mod maintenance;
 mod memory;
 mod new_cluster;
 mod orchestration;
+mod outgoing_proxy;
 mod outputs;
 mod owners;
 mod page;

@@ -35,7 +35,7 @@ impl Lab {
         std::fs::create_dir(&programs).unwrap();
         symlink(program(), programs.join("pingward")).unwrap();
         let mut bash = Command::new("bash");
-        bash.arg("--norc").env_remove("PINGWARD_TOKEN");
+        bash.arg("--norc").env_remove("PINGWARD_TOKEN").env("NO_PROXY", "127.0.0.0/8,localhost");
         let shell = Shell::start(bash, folder.path(), &programs);
         let addresses = SUPERS.map(|name| (name.to_string(), free_address())).into();
         let mut lab = Self { running: BTreeMap::new(), shell, addresses, scheme, folder };

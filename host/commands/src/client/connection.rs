@@ -1,32 +1,22 @@
-//! Connects to a node's API, and sends one request on that connection.
+//! Builds the requests to a node's API, chooses their token, and explains their failures.
 
-use std::net::IpAddr;
+use std::fmt::Display;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Once;
-use std::time::Duration;
 
-use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, LOCATION, WWW_AUTHENTICATE};
-use http::{HeaderName, Method, Request, Response, StatusCode};
-use http_body_util::Full;
-use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use net::connect::{CONNECT_TIMEOUT, LocalEndpoint, connect};
-use net::progress::limit_unsent;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LOCATION, WWW_AUTHENTICATE};
+use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
+use percent_encoding::percent_decode_str;
+use reqwest::{Request, Response, Url};
 use rest::access::TOKEN_HEADER;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
-use tokio::time::timeout;
 
 use super::body::RequestBody;
 use super::change::no_answer;
-use super::deadline::meter;
+use super::deadline::metered_body;
+use super::transport::{SendError, Transport};
 use super::{ApiClient, Target, Token, printable};
 use crate::failure::Failure;
 use crate::text::note;
-
-/// A handshake with a chain of certificates takes about 8 s at 8 kbit/s.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(15);
 
 impl ApiClient {
     pub(super) async fn send_request(
@@ -35,7 +25,7 @@ impl ApiClient {
         route: &str,
         body: Option<RequestBody>,
         accept: &str,
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response, Failure> {
         self.send_with_headers(method, route, body, &[(ACCEPT, accept)]).await
     }
 
@@ -45,7 +35,7 @@ impl ApiClient {
         route: &str,
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response, Failure> {
         loop {
             let response = self.send_with_token(&method, route, body.as_ref(), headers).await?;
             if !asks_for_token(&response) || !self.token.as_ref().is_some_and(|token| token.secret().renew()) {
@@ -61,7 +51,7 @@ impl ApiClient {
         route: &str,
         body: Option<&RequestBody>,
         headers: &[(HeaderName, &str)],
-    ) -> Result<Response<Incoming>, Failure> {
+    ) -> Result<Response, Failure> {
         let text = match &self.token {
             Some(token) => Some(token.secret().text()),
             None if method == Method::GET => Box::pin(self.current_key_token()).await?,
@@ -88,44 +78,50 @@ impl ApiClient {
         refused.ok_or_else(|| Failure::plain("no request was sent"))
     }
 
+    fn request_url(&self, route: &str) -> Result<Url, Failure> {
+        let text = match &self.target {
+            Target::Tcp { .. } => format!("{}{route}", self.address()),
+            Target::Unix(_) => format!("http://localhost{route}"),
+        };
+        let written: Uri = text.parse().map_err(invalid_request)?;
+        let url = Url::parse(&text).map_err(invalid_request)?;
+
+        // A `Url` resolves `..`, with which a name could lead to another route.
+        if percent_decode_str(url.path()).ne(percent_decode_str(written.path())) {
+            return Err(invalid_request("a name in its path is `.` or `..`, or contains a backslash"));
+        }
+        Ok(url)
+    }
+
     fn build_request(
         &self,
         method: Method,
-        route: &str,
+        url: Url,
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
         token: Option<&str>,
-    ) -> Result<Request<Full<Bytes>>, Failure> {
-        let path = match &self.target {
-            Target::Tcp { prefix, .. } => format!("{prefix}{route}"),
-            Target::Unix(_) => route.to_string(),
-        };
-        let host = self.target.authority();
-
-        let mut request = Request::builder().method(method).uri(path).header(HOST, host);
+    ) -> Result<Request, http::Error> {
+        let mut request = Request::new(method, url);
+        let all = request.headers_mut();
         for (name, value) in headers {
-            request = request.header(name, *value);
+            all.append(name, HeaderValue::from_str(value)?);
         }
         if let Some(password) = &self.proxy_password {
-            request = request.header(AUTHORIZATION, password).header(TOKEN_HEADER, token.unwrap_or_default());
+            all.insert(AUTHORIZATION, password.clone());
+            all.insert(TOKEN_HEADER, HeaderValue::from_str(token.unwrap_or_default())?);
         } else if let Some(token) = token {
-            request = request.header(AUTHORIZATION, format!("Bearer {token}"));
+            all.insert(AUTHORIZATION, HeaderValue::from_str(&format!("Bearer {token}"))?);
         }
 
-        let bytes = match body {
-            Some(body) => {
-                request = request.header(CONTENT_TYPE, body.kind);
-                if let Some(key) = body.idempotency_key {
-                    request = request.header("idempotency-key", key);
-                }
-                body.bytes
+        if let Some(body) = body {
+            all.insert(CONTENT_TYPE, HeaderValue::from_str(&body.kind)?);
+            all.insert(CONTENT_LENGTH, HeaderValue::from(body.bytes.len()));
+            if let Some(key) = body.idempotency_key {
+                all.insert("idempotency-key", HeaderValue::from_str(&key)?);
             }
-            None => Bytes::new(),
-        };
-
-        request
-            .body(Full::new(bytes))
-            .map_err(|error| Failure::usage(format!("invalid request: {error}"), "check the name and the token"))
+            *request.body_mut() = Some(metered_body(body.bytes));
+        }
+        Ok(request)
     }
 
     /// Every request of every command passes here, so this is the one place that keeps tokens off plain HTTP.
@@ -135,31 +131,26 @@ impl ApiClient {
         route: &str,
         body: Option<RequestBody>,
         headers: &[(HeaderName, &str)],
-        token: Option<&str>,
-    ) -> Result<Response<Incoming>, Failure> {
-        let response = match &self.target {
-            Target::Tcp { is_tls, host, port, .. } => {
-                let connected = connect(host, *port, LocalEndpoint::ANY, CONNECT_TIMEOUT).await;
-                let stream = connected.map_err(|error| self.unreachable(&error.into()))?;
-                limit_unsent(&stream);
-
-                let may_carry_secrets = *is_tls || self.allows_http || stays_on_this_machine(&stream);
-                let token = if may_carry_secrets { token } else { self.withhold_secrets(token).map(|()| None)? };
-                let request = self.build_request(method, route, body, headers, token)?;
-                if *is_tls {
-                    Box::pin(self.exchange_over_tls(host, stream, request)).await?
-                } else {
-                    exchange(stream, request).await?
-                }
-            }
-            Target::Unix(path) => {
-                let connected = timeout(CONNECT_TIMEOUT, UnixStream::connect(path)).await;
-                let connected = connected.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
-                let stream = connected.map_err(|error| self.unreachable(&error))?;
-                exchange(stream, self.build_request(method, route, body, headers, token)?).await?
-            }
+        mut token: Option<&str>,
+    ) -> Result<Response, Failure> {
+        let url = self.request_url(route)?;
+        let mut transport = match &self.target {
+            Target::Tcp { .. } => Transport::for_url(&url, &self.tls).await.map_err(|error| self.explain(error))?,
+            Target::Unix(path) => Transport::Socket(path),
         };
 
+        let needs_protection = (token.is_some() || self.has_proxy_password()) && !self.allows_http;
+        if needs_protection && let Transport::Plain(addresses) = &mut transport {
+            let own: Vec<SocketAddr> = addresses.iter().copied().filter(|to| stays_on_this_machine(*to)).collect();
+            if own.is_empty() {
+                self.withhold_secrets(token.take())?;
+            } else {
+                *addresses = own;
+            }
+        }
+
+        let request = self.build_request(method, url, body, headers, token).map_err(invalid_request)?;
+        let response = Box::pin(transport.send(request)).await.map_err(|error| self.explain(error))?;
         if response.status().is_redirection()
             && let Some(target) = response.headers().get(LOCATION)
         {
@@ -168,19 +159,19 @@ impl ApiClient {
         Ok(response)
     }
 
-    async fn exchange_over_tls(
-        &self,
-        host: &str,
-        stream: TcpStream,
-        request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, Failure> {
-        let stream = timeout(HANDSHAKE_TIMEOUT, self.tls.connect(host, stream)).await.map_err(|_| {
-            Failure::new(
-                format!("no TLS handshake with {host} within {} s", HANDSHAKE_TIMEOUT.as_secs()),
-                "if the server has no TLS, write http:// instead of https://",
-            )
-        })??;
-        exchange(stream, request).await
+    fn explain(&self, error: SendError) -> Failure {
+        match error {
+            SendError::Unreachable(error) => self.unreachable(&error),
+            SendError::NotSecured(failure) => failure,
+            SendError::Lost(_) => no_answer(
+                "the server closed the connection before it answered",
+                "is it the API of a node, and is the node running? Its log may show why it stopped",
+            ),
+            SendError::NotHttp(why) => Failure::new(
+                format!("this is not the API of a node: {why}"),
+                "check the address: the API is the node's `listen.rest`; if the server uses TLS, write https://",
+            ),
+        }
     }
 
     /// Decides about a request that other machines could read. It goes on without a token that the command has made
@@ -238,15 +229,24 @@ impl ApiClient {
 }
 
 /// A node answers 403 in place of 401 if the request has the password of a proxy.
-fn asks_for_token(response: &Response<Incoming>) -> bool {
+fn asks_for_token(response: &Response) -> bool {
     let status = response.status();
     status == StatusCode::UNAUTHORIZED
         || status == StatusCode::FORBIDDEN && response.headers().contains_key(WWW_AUTHENTICATE)
 }
 
-/// The connection's own addresses decide, because a name can lead anywhere.
-fn stays_on_this_machine(stream: &TcpStream) -> bool {
-    stream.local_addr().is_ok_and(|local| stream.peer_addr().is_ok_and(|peer| is_same_machine(local.ip(), peer.ip())))
+fn invalid_request(why: impl Display) -> Failure {
+    Failure::usage(format!("invalid request: {why}"), "check the name and the token")
+}
+
+/// Connecting a UDP socket sends nothing, but shows the addresses that a connection would have.
+fn stays_on_this_machine(to: SocketAddr) -> bool {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let ends = UdpSocket::bind((any, 0)).and_then(|socket| {
+        socket.connect(to)?;
+        Ok((socket.local_addr()?, socket.peer_addr()?))
+    });
+    to.ip().is_loopback() || ends.is_ok_and(|(local, peer)| is_same_machine(local.ip(), peer.ip()))
 }
 
 /// Whether a connection between these addresses stays on this machine.
@@ -263,34 +263,4 @@ fn redirected(target: &str, route: &str) -> Failure {
         None => "use the address of the API itself in --api".into(),
     };
     Failure::new(format!("the server redirects to {target}"), hint)
-}
-
-async fn exchange<S>(stream: S, request: Request<Full<Bytes>>) -> Result<Response<Incoming>, Failure>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let broken = |error: hyper::Error| {
-        Failure::new(
-            format!("this is not the API of a node: {error}"),
-            "check the address: the API is the node's `listen.rest`; if the server uses TLS, write https://",
-        )
-    };
-
-    let (mut sender, connection) = http1::handshake(TokioIo::new(meter(stream))).await.map_err(broken)?;
-    // The connection's task ends after the last byte of the answer, or with this process.
-    drop(tokio::spawn(connection));
-    sender.send_request(request).await.map_err(|error| {
-        if is_connection_lost(&error) {
-            let hint = "is it the API of a node, and is the node running? Its log may show why it stopped";
-            no_answer("the server closed the connection before it answered", hint)
-        } else {
-            broken(error)
-        }
-    })
-}
-
-/// Whether the server closed the connection after the request was sent. It may have carried out the request.
-fn is_connection_lost(error: &hyper::Error) -> bool {
-    let is_io_error = std::error::Error::source(error).is_some_and(|source| source.is::<std::io::Error>());
-    error.is_incomplete_message() || error.is_canceled() || is_io_error
 }

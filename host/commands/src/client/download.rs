@@ -1,25 +1,24 @@
 //! The body of an answer that is read as it arrives.
 
 use bytes::Bytes;
-use http::Response;
-use http_body_util::BodyExt as _;
-use hyper::body::Incoming;
+use reqwest::Response;
 use rest::end_mark::{HEADER, MARK};
 
+use super::transport::cause;
 use crate::failure::Failure;
 
 /// A download or a stream. It fails if it ends without the end mark that the node has promised.
 #[derive(Debug)]
 pub struct Download {
-    body: Incoming,
+    response: Response,
     has_end_mark: bool,
     /// The last bytes, which may be the mark or its start.
     held: Vec<u8>,
 }
 
 impl Download {
-    pub(super) fn new(response: Response<Incoming>) -> Self {
-        Self { has_end_mark: response.headers().contains_key(HEADER), body: response.into_body(), held: Vec::new() }
+    pub(super) fn new(response: Response) -> Self {
+        Self { has_end_mark: response.headers().contains_key(HEADER), response, held: Vec::new() }
     }
 
     /// False if the node is still starting, or if a proxy has dropped the header. The end of the answer then proves nothing.
@@ -29,8 +28,7 @@ impl Download {
 
     /// The next bytes; `None` at the end. Dropping the future loses none.
     pub(crate) async fn next_chunk(&mut self) -> Result<Option<Bytes>, Failure> {
-        while let Some(frame) = self.body.frame().await {
-            let Ok(chunk) = frame.map_err(incomplete)?.into_data() else { continue };
+        if let Some(chunk) = self.response.chunk().await.map_err(|error| incomplete(cause(&error)))? {
             return Ok(Some(if self.has_end_mark { hold_back_mark(&mut self.held, &chunk) } else { chunk }));
         }
 

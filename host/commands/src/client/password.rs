@@ -3,12 +3,13 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderValue, Uri};
+use percent_encoding::percent_decode_str;
 
 /// The header `Authorization` for the proxy; `None` if the URL names no user.
 pub(super) fn basic_authorization(url: &Uri) -> Option<HeaderValue> {
     let (credentials, _) = url.authority()?.as_str().rsplit_once('@')?;
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
-    let encoded = STANDARD.encode(percent_decode(&format!("{user}:{password}")));
+    let encoded = STANDARD.encode(percent_decode_str(&format!("{user}:{password}")).collect::<Vec<u8>>());
     let mut header = HeaderValue::try_from(format!("Basic {encoded}")).ok()?;
     header.set_sensitive(true);
     Some(header)
@@ -18,18 +19,6 @@ pub(super) fn basic_authorization(url: &Uri) -> Option<HeaderValue> {
 pub(crate) fn without_password(url: &str) -> String {
     let Some((start, rest)) = url.rsplit_once('@') else { return url.into() };
     start.split_once("://").map_or_else(|| rest.into(), |(scheme, _)| format!("{scheme}://{rest}"))
-}
-
-fn percent_decode(text: &str) -> Vec<u8> {
-    let mut parts = text.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let escape = part.split_at_checked(2).and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest)));
-        let (byte, rest) = escape.unwrap_or((b'%', part));
-        bytes.push(byte);
-        bytes.extend(rest.bytes());
-    }
-    bytes
 }
 
 #[cfg(test)]

@@ -1,15 +1,14 @@
 //! Reads the answers of the API, and turns its problems into failures.
 
 use api::problem::{Code, without_routes};
-use bytes::Bytes;
-use http::Response;
-use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use hyper::body::Incoming;
+use reqwest::Response;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::change::no_answer;
+use super::deadline::note_received;
 use super::printable;
+use super::transport::cause;
 use crate::failure::Failure;
 
 /// Largest answer. A page of 1,000 nodes has less than half a MiB.
@@ -31,15 +30,19 @@ pub(crate) fn unreadable(error: &serde_json::Error) -> Failure {
     Failure::new(printable(&message), "use the same release as the node that you ask")
 }
 
-pub(super) async fn collect(response: Response<Incoming>) -> Result<Bytes, Failure> {
-    let collected = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-    collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
-        if error.is::<LengthLimitError>() {
-            Failure::new(format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes"), "ask for less with --limit N")
-        } else {
-            no_answer(format!("the answer is incomplete: {error}"), "retry; the node's log may show the cause")
+pub(super) async fn collect(mut response: Response) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(|error| {
+        no_answer(format!("the answer is incomplete: {}", cause(&error)), "retry; the node's log may show the cause")
+    })? {
+        if bytes.len() + chunk.len() > MAX_RESPONSE_BYTES {
+            let message = format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes");
+            return Err(Failure::new(message, "ask for less with --limit N"));
         }
-    })
+        note_received(chunk.len());
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(bytes)
 }
 
 /// Replaces the hints of the API that are meant for authors of HTTP clients.

@@ -177,8 +177,53 @@ async fn an_unreachable_node_gives_a_hint_what_to_check() {
     drop(listener);
     let failure = ApiClient::url(&url).unwrap().get("/v1/status").await.unwrap_err();
     assert!(failure.to_string().contains("that a node runs there"), "{failure}");
+    assert!(failure.message.contains("refused") && failure.is_unreachable() && !is_outcome_unknown(&failure));
     let failure = ApiClient::socket(Path::new("/nowhere/admin.sock")).get("/v1/status").await.unwrap_err();
-    assert!(failure.to_string().contains("/nowhere/admin.sock"), "{failure}");
+    assert_eq!(failure.message, "the node is not running, or is still starting: cannot reach /nowhere/admin.sock");
+}
+
+#[tokio::test]
+async fn a_name_cannot_lead_to_another_route() {
+    let api = ApiClient::socket(Path::new("/nowhere/admin.sock"));
+    for name in ["..", ".", "../bans", "%2e%2e/bans", "a\\b"] {
+        let failure = api.get(&format!("/v1/nodes/{name}")).await.unwrap_err();
+        assert!(failure.is_usage_error, "{name}: {failure}");
+    }
+    assert!(api.get("/v1/nodes/a..b%2F?from=../").await.unwrap_err().is_unreachable());
+}
+
+#[tokio::test]
+async fn only_a_large_upload_extends_the_deadline_by_minutes() {
+    for (length, is_extended) in [(1_000_000, true), (10, false)] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+        let server = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap());
+            }
+            assert!(String::from_utf8_lossy(&head).contains(&format!("content-length: {length}\r\n")));
+            stream.read_exact(&mut vec![0; length]).await.unwrap();
+
+            tokio::time::pause();
+            tokio::time::sleep(UPLOAD_TIMEOUT * 4).await;
+            tokio::time::resume();
+            if is_extended {
+                stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}").await.unwrap();
+            }
+        };
+
+        let body = RequestBody::new("application/octet-stream", vec![0_u8; length]);
+        let upload = Box::pin(api.request_json(Method::POST, "/v1/records", Some(body), UPLOAD_TIMEOUT));
+        match tokio::join!(server, upload).1 {
+            Ok(answer) => assert!(is_extended, "{answer}"),
+            Err(failure) => {
+                assert!(!is_extended && failure.message.starts_with("no answer within"), "{failure}");
+                assert!(is_outcome_unknown(&failure));
+            }
+        }
+    }
 }
 
 /// Serves one connection for each answer, and returns the requests. An empty answer closes the connection. An answer is

@@ -1,19 +1,14 @@
-//! TLS for an `https://` API. The server's certificate must come from an authority that this machine trusts.
+//! TLS and the proxy for an `https://` URL. The server's certificate must come from an authority that this machine trusts.
 
-mod own_node;
-
-use std::io;
+use std::ffi::OsString;
 use std::sync::Arc;
 
 use net::authorities::{self, AuthoritiesError};
-use own_node::AnyCertificate;
 use parking_lot::Mutex;
-use rustls::pki_types::{ServerName, UnixTime};
-use rustls::{CertificateError, ClientConfig, ConfigBuilder, Error, RootCertStore, WantsVerifier};
+use reqwest::{ClientBuilder, NoProxy, Proxy};
+use rustls::pki_types::UnixTime;
+use rustls::{CertificateError, ClientConfig, Error, RootCertStore};
 use rustls_native_certs::CertificateResult;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use super::printable;
 use crate::failure::Failure;
@@ -23,49 +18,67 @@ use crate::text::format_utc;
 /// How to trust an authority that the system does not know.
 const AUTHORITY_HINT: &str =
     "for a private authority, set SSL_CERT_FILE to the file with its certificate (PEM, BEGIN CERTIFICATE)";
+const USE_HTTP: &str = "if the server has no TLS, write http:// instead of https://";
 
 /// The TLS settings of a client, which all its connections share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tls {
     /// Created for the first connection, because only `https://` needs the system's authorities. After a refused
     /// certificate it is created again, because an authority may have been added.
-    config: Arc<Mutex<Option<Arc<ClientConfig>>>>,
+    config: Arc<Mutex<Option<ClientConfig>>>,
+    ignores_proxy: bool,
+    accepts_any_certificate: bool,
 }
 
 impl Tls {
-    /// Trusts only the authorities in `found`.
+    /// Trusts only the authorities in `found`, and ignores the variables of the test's process.
     #[cfg(test)]
     pub(super) fn trusting(found: CertificateResult) -> Result<Self, Failure> {
-        Ok(Self { config: Arc::new(Mutex::new(Some(client_config(found)?))) })
+        Ok(Self { config: Arc::new(Mutex::new(Some(client_config(found)?))), ignores_proxy: true, ..Self::default() })
     }
 
-    /// Checks no certificate. Only for requests without a token to a node on this machine.
-    pub(super) fn for_own_node() -> Result<Self, Failure> {
-        let verifier = AnyCertificate(net::tls::provider().signature_verification_algorithms);
-        let config = config_builder()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
-        Ok(Self { config: Arc::new(Mutex::new(Some(with_http1(config.with_no_client_auth())))) })
+    /// Only for requests without a token to a node on this machine, whose certificate rarely names a loopback address.
+    /// The file in its config is no reference: after a renewal it differs until the next reload.
+    pub(super) fn for_own_node() -> Self {
+        Self { ignores_proxy: true, accepts_any_certificate: true, ..Self::default() }
     }
 
-    /// Encrypts a connection, after checking that `host` has a valid certificate.
-    pub(crate) async fn connect(&self, host: &str, stream: TcpStream) -> Result<TlsStream<TcpStream>, Failure> {
-        let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-            Failure::usage(format!("{host} is not a host name"), "write the name or IP address of the server")
-        })?;
+    pub(super) fn proxy(&self) -> Option<OsString> {
+        let mut values = ["HTTPS_PROXY", "https_proxy"].into_iter().filter_map(std::env::var_os);
+        values.find(|value| !value.is_empty()).filter(|_| !self.ignores_proxy)
+    }
+
+    pub(super) fn configure(&self, mut builder: ClientBuilder) -> Result<ClientBuilder, Failure> {
+        if let Some(url) = self.proxy() {
+            // The value may contain a password, so the message leaves it out.
+            let proxy = Proxy::https(&*url.to_string_lossy())
+                .map_err(|_| Failure::new("HTTPS_PROXY is not a URL", "write it as http://HOST:PORT, or unset it"))?;
+            builder = builder.proxy(proxy.no_proxy(NoProxy::from_env()));
+        }
+        if self.accepts_any_certificate {
+            return Ok(builder.tls_danger_accept_invalid_certs(true));
+        }
 
         let known = self.config.lock().clone();
         let config = match known {
             Some(config) => config,
             None => client_config(authorities::read().map_err(|error| authorities_failure(&error))?)?,
         };
-        *self.config.lock() = Some(Arc::clone(&config));
-
-        TlsConnector::from(config).connect(name, stream).await.map_err(|error| {
-            if error.get_ref().and_then(|error| error.downcast_ref::<Error>()).is_some_and(is_untrusted) {
-                *self.config.lock() = None;
-            }
-            handshake_failure(host, &error)
-        })
+        *self.config.lock() = Some(config.clone());
+        Ok(builder.tls_backend_preconfigured(config))
     }
+
+    /// Explains a failed handshake. After an unknown authority, the next connection reads the authorities again.
+    pub(super) fn handshake_failure(&self, host: &str, error: &Error) -> Failure {
+        if is_untrusted(error) {
+            *self.config.lock() = None;
+        }
+        explain(host, error)
+    }
+}
+
+pub(super) fn no_connection(host: &str, why: &str) -> Failure {
+    Failure::new(format!("no TLS connection to {host}: {}", printable(why)), USE_HTTP)
 }
 
 /// The signature is wrong, or for another kind of key, if a trusted authority has the same name as the issuer.
@@ -83,7 +96,7 @@ fn authorities_failure(error: &AuthoritiesError) -> Failure {
     failure.at(file.display().to_string())
 }
 
-fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure> {
+fn client_config(found: CertificateResult) -> Result<ClientConfig, Failure> {
     let mut roots = RootCertStore::empty();
     let (valid, _) = roots.add_parsable_certificates(found.certs);
     if valid == 0 {
@@ -94,32 +107,24 @@ fn client_config(found: CertificateResult) -> Result<Arc<ClientConfig>, Failure>
         ));
     }
 
-    Ok(with_http1(config_builder()?.with_root_certificates(roots).with_no_client_auth()))
-}
-
-fn config_builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Failure> {
-    ClientConfig::builder_with_provider(net::tls::provider())
+    let builder = ClientConfig::builder_with_provider(net::tls::provider())
         .with_safe_default_protocol_versions()
-        .map_err(|error| Failure::plain(format!("cannot set up TLS: {error}")))
-}
-
-/// Without this, a proxy may choose HTTP/2, which this client does not speak.
-fn with_http1(mut config: ClientConfig) -> Arc<ClientConfig> {
+        .map_err(|error| Failure::plain(format!("cannot set up TLS: {error}")))?;
+    let mut config = builder.with_root_certificates(roots).with_no_client_auth();
+    // Without this, a proxy may choose HTTP/2, which this client does not speak.
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Arc::new(config)
+    Ok(config)
 }
 
-/// Explains why a handshake failed.
-fn handshake_failure(host: &str, error: &io::Error) -> Failure {
-    const USE_HTTP: &str = "if the server has no TLS, write http:// instead of https://";
+fn explain(host: &str, error: &Error) -> Failure {
     const RENEW: &str = "renew the server's certificate, or set this machine's clock";
 
-    match error.get_ref().and_then(|error| error.downcast_ref::<Error>()) {
-        Some(error) if is_untrusted(error) => Failure::new(
+    match error {
+        _ if is_untrusted(error) => Failure::new(
             format!("the certificate of {host} comes from an authority that this machine does not trust"),
             AUTHORITY_HINT,
         ),
-        Some(Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. })) => {
+        Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) => {
             let names: Vec<String> = presented.iter().map(|name| certificate_name(name)).collect();
             let names = if names.is_empty() { "no host".into() } else { names.join(", ") };
             Failure::new(
@@ -127,14 +132,14 @@ fn handshake_failure(host: &str, error: &io::Error) -> Failure {
                 "use a name of the certificate in the URL, or add this name to the certificate (subjectAltName)",
             )
         }
-        Some(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
+        Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. }) => {
             Failure::new(format!("the certificate of {host} expired at {}", utc(*not_after)), RENEW)
         }
-        Some(Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. })) => {
+        Error::InvalidCertificate(CertificateError::NotValidYetContext { not_before, .. }) => {
             Failure::new(format!("the certificate of {host} is valid only from {} on", utc(*not_before)), RENEW)
         }
         // `openssl req -x509` creates such certificates by default.
-        Some(Error::InvalidCertificate(CertificateError::Other(other)))
+        Error::InvalidCertificate(CertificateError::Other(other))
             if other.to_string().contains("CaUsedAsEndEntity") =>
         {
             Failure::new(
@@ -142,17 +147,12 @@ fn handshake_failure(host: &str, error: &io::Error) -> Failure {
                 "create one for a server: `openssl req -x509 -addext basicConstraints=critical,CA:FALSE ...`",
             )
         }
-        Some(Error::InvalidCertificate(other)) => Failure::new(
+        Error::InvalidCertificate(other) => Failure::new(
             format!("the certificate of {host} is invalid: {}", printable(&other.to_string())),
             "replace the server's certificate",
         ),
-        Some(Error::InvalidMessage(_)) => {
-            Failure::new(format!("{host} does not answer with TLS on this port"), USE_HTTP)
-        }
-        Some(other) => {
-            Failure::new(format!("no TLS connection to {host}: {}", printable(&other.to_string())), USE_HTTP)
-        }
-        None => Failure::new(format!("no TLS connection to {host}: {error}"), USE_HTTP),
+        Error::InvalidMessage(_) => Failure::new(format!("{host} does not answer with TLS on this port"), USE_HTTP),
+        other => no_connection(host, &other.to_string()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Opens a TCP connection to a host. Nodes, webhooks and commands all connect through [`connect`].
+//! Opens a TCP connection to a host. All nodes connect to each other through [`connect`].
 //!
 //! A name may have addresses that drop packets, most often those of IPv6. So [`dial`] starts the next address after
 //! 250 ms, while the earlier ones continue.

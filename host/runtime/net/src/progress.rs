@@ -61,9 +61,14 @@ impl Allowance {
 
     /// Adds the time for transferred bytes.
     pub fn earn(&mut self, bytes: usize) {
+        self.earn_up_to(bytes, MAX_SAVED);
+    }
+
+    /// Like [`Self::earn`], with another limit for the saved time.
+    pub fn earn_up_to(&mut self, bytes: usize, max_saved: Duration) {
         self.set_waiting(self.waiting_since.is_some());
         let earned = TIME_PER_BYTE * u32::try_from(bytes).unwrap_or(u32::MAX);
-        self.left = (self.left + earned).min(self.initial + MAX_SAVED);
+        self.left = (self.left + earned).min(self.initial + max_saved);
     }
 
     /// Restores the initial time for the next transfer. Saved time stays, because buffers may still hold its bytes.

@@ -1,3 +1,4 @@
+use std::io;
 use std::path::Path;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
@@ -133,6 +134,15 @@ async fn a_server_without_tls_is_recognised() {
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "127.0.0.1 does not answer with TLS on this port");
     assert!(failure.hint.unwrap().contains("http://"));
+}
+
+#[tokio::test]
+async fn plain_http_reads_no_authorities() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
+    drop(listener);
+    assert!(api.get("/v1/status").await.unwrap_err().is_unreachable());
+    assert!(api.tls.config.lock().is_none());
 }
 
 #[test]
