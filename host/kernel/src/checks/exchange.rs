@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::instructions::Instructions;
 use super::result::{CheckOutcome, HostReason, Verdict};
@@ -107,21 +108,18 @@ impl Request {
     }
 }
 
-pub(super) fn is_path_byte(byte: u8) -> bool {
-    byte.is_ascii_graphic() && !b"#<>`".contains(&byte)
-}
+/// The bytes that [`is_path`] refuses.
+pub(super) const NOT_IN_PATH: &AsciiSet = &CONTROLS.add(b' ').add(b'#').add(b'<').add(b'>').add(b'`');
+/// The bytes that have a special meaning in some part of a URL.
+pub(super) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 pub(super) fn is_path(path: &str) -> bool {
-    path.starts_with('/') && path.bytes().all(is_path_byte)
+    path.starts_with('/') && is_plain(path, NOT_IN_PATH)
 }
 
-/// Whether a byte has no special meaning in any part of a URL.
-pub(super) fn is_unreserved(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"-._~".contains(&byte)
-}
-
-pub(super) fn percent_encode(text: &str, is_kept: fn(u8) -> bool) -> String {
-    text.bytes().map(|byte| if is_kept(byte) { char::from(byte).into() } else { format!("%{byte:02X}") }).collect()
+/// Whether a text is ASCII, and has none of these bytes.
+pub(super) fn is_plain(text: &str, escaped: &'static AsciiSet) -> bool {
+    utf8_percent_encode(text, escaped).map(str::len).sum::<usize>() == text.len()
 }
 
 /// The answer of a service. `wit/check/check.wit` describes the fields.

@@ -8,7 +8,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::exchange::{Reply, Request, Transport, is_path_byte, percent_encode};
+use percent_encoding::utf8_percent_encode;
+
+use super::exchange::{NOT_IN_PATH, Reply, Request, Transport};
 use super::instructions::Instructions;
 use super::service::{Endpoint, Host};
 
@@ -203,7 +205,7 @@ fn resolve_path(base: &str, reference: &str) -> String {
         segments.push("");
     }
 
-    percent_encode(&format!("/{}{query}", segments.join("/")), is_path_byte)
+    utf8_percent_encode(&format!("/{}{query}", segments.join("/")), NOT_IN_PATH).collect()
 }
 
 /// The query keeps its question mark.

@@ -7,7 +7,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::exchange::{Reply, Request, is_unreserved, percent_encode};
+use percent_encoding::utf8_percent_encode;
+
+use super::exchange::{RESERVED, Reply, Request};
 
 /// Stands for the secret in the path, the values of headers, and the body.
 pub const PLACEHOLDER: &str = "{secret}";
@@ -61,7 +63,7 @@ impl Secret {
             return Err(SecretError::NotPrintable);
         }
 
-        Ok(Self { text: text.into(), percent_encoded: percent_encode(text, is_unreserved) })
+        Ok(Self { text: text.into(), percent_encoded: utf8_percent_encode(text, RESERVED).collect() })
     }
 
     /// The request as it is sent.

@@ -8,8 +8,9 @@ use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 
 use minicbor::{Decode, Encode};
+use percent_encoding::{AsciiSet, percent_decode_str, percent_encode};
 
-use super::exchange::{Transport, is_unreserved};
+use super::exchange::{RESERVED, Transport, is_plain};
 use crate::{Feature, FeatureLevel, Ip};
 
 mod stored;
@@ -111,10 +112,13 @@ impl Service {
     /// Its path with one spelling for each resource: it has only the escapes that it needs, in capitals. Servers decode a path,
     /// so comparisons use this form. Requests use the path as it was written.
     pub(crate) fn normal_path(&self) -> Cow<'_, str> {
-        let decoded = if self.path.contains('%') { percent_decode(&self.path) } else { None };
-        let Some(bytes) = decoded else { return Cow::Borrowed(&self.path) };
+        const ESCAPED: &AsciiSet = &RESERVED.remove(b'/').remove(b'+');
 
-        Cow::Owned(percent_encode(&bytes))
+        if !self.path.contains('%') {
+            return Cow::Borrowed(&self.path);
+        }
+        let bytes: Vec<u8> = percent_decode_str(&self.path).collect();
+        Cow::Owned(percent_encode(&bytes, ESCAPED).collect())
     }
 
     /// What the cluster stores of a follower's service. Supers of earlier releases ignore the service or its scheme, so all must
@@ -149,42 +153,16 @@ impl Service {
 
 /// Servers decode a path before they resolve it, so no escape may hide a separator, a `..` or a further escape.
 fn is_segment(segment: &str) -> bool {
-    if !segment.bytes().all(|byte| is_unreserved(byte) || b"+%".contains(&byte)) {
+    const REFUSED: &AsciiSet = &RESERVED.remove(b'+').remove(b'%');
+
+    if !is_plain(segment, REFUSED) {
         return false;
     }
 
-    let Some(bytes) = percent_decode(segment) else { return false };
+    // A malformed escape keeps its `%`.
+    let bytes: Vec<u8> = percent_decode_str(segment).collect();
     let is_name = !matches!(*bytes, [] | [b'.'] | [b'.', b'.']);
     is_name && bytes.iter().all(|byte| !byte.is_ascii_control() && !b"/\\%".contains(byte))
-}
-
-/// Escapes only the bytes that a path cannot contain.
-fn percent_encode(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for &byte in bytes {
-        if is_unreserved(byte) || b"/+".contains(&byte) {
-            text.push(char::from(byte));
-        } else {
-            text += &format!("%{byte:02X}");
-        }
-    }
-    text
-}
-
-/// `None` if a `%` is not followed by two hex digits.
-fn percent_decode(text: &str) -> Option<Vec<u8>> {
-    let mut decoded = Vec::new();
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        if byte == b'%' {
-            let high = char::from(bytes.next()?).to_digit(16)?;
-            let low = char::from(bytes.next()?).to_digit(16)?;
-            decoded.push(u8::try_from(high * 16 + low).ok()?);
-        } else {
-            decoded.push(byte);
-        }
-    }
-    Some(decoded)
 }
 
 fn normal_name(name: &str) -> String {
