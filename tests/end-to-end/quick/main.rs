@@ -12,6 +12,7 @@
 mod advice;
 mod apply;
 mod approvals;
+mod atomic_files;
 mod backtest;
 mod backup;
 mod bans_and_claims;

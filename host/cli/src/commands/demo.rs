@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use commands::files::{Destination, Existing};
 use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
@@ -130,7 +131,7 @@ fn build_projects(policies: &mut [(Slot, PolicySource)]) -> Result<Vec<TempDir>,
         let folder = tempfile::tempdir()
             .map_err(|error| Failure::new(format!("cannot create a temporary folder: {error}"), "check TMPDIR"))?;
         *path = folder.path().join(format!("{}.wasm", built.label.name));
-        built.write(path).map_err(|error| Failure::plain(error.to_string()))?;
+        Destination::find(path, Existing::Replace)?.shared().write(&built.bytes)?;
         builds.push(folder);
     }
     Ok(builds)

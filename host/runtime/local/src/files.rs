@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use config::paths::FORBIDDEN_HINT;
 use store::FileKind;
+use tempfile::{Builder, NamedTempFile, TempPath};
 
 /// Name of the state's file in the data folder.
 pub const STATE_FILE: &str = FileKind::State.name();
@@ -34,6 +35,8 @@ pub const SOCKET_FILE: &str = "admin.sock";
 
 /// The mode of a file that only its owner may read.
 pub const PRIVATE: u32 = 0o600;
+/// The draft of `NAME` is `NAME.RANDOM.draft`.
+pub const DRAFT_SUFFIX: &str = ".draft";
 
 /// What a user can do about this error of a file or folder.
 pub fn io_hint(error: &io::Error) -> &'static str {
@@ -62,19 +65,7 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// # Errors
 /// `AlreadyExists` if there is such a file; otherwise any I/O error.
 pub fn move_new(draft: &Path, path: &Path) -> io::Result<()> {
-    // Unlike a rename, a hard link never replaces an existing file.
-    let moved = match std::fs::hard_link(draft, path) {
-        // The file systems of USB sticks have no hard links. An empty file reserves the name there.
-        Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported) => {
-            File::create_new(path).and_then(|_| std::fs::rename(draft, path))
-        }
-        linked => linked,
-    };
-
-    match std::fs::remove_file(draft) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => moved?,
-    }
+    TempPath::try_from_path(draft)?.persist_noclobber(path)?;
     sync_parent(path)
 }
 
@@ -92,14 +83,12 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// # Errors
 /// Any I/O error. The existing file is then unchanged, unless only the final sync of its folder failed.
 pub fn move_over(draft: &Path, path: &Path) -> io::Result<()> {
-    let is_special = path.metadata().is_ok_and(|existing| !existing.is_file() && !existing.is_dir());
-    let moved =
-        if is_special { Err(io::Error::other("it is not a regular file")) } else { std::fs::rename(draft, path) };
-    if moved.is_err() {
-        let _best_effort = std::fs::remove_file(draft);
+    let draft = TempPath::try_from_path(draft)?;
+    if path.metadata().is_ok_and(|existing| !existing.is_file() && !existing.is_dir()) {
+        return Err(io::Error::other("it is not a regular file"));
     }
 
-    moved?;
+    draft.persist(path)?;
     sync_parent(path)
 }
 
@@ -128,35 +117,32 @@ pub fn follow_links(path: &Path) -> io::Result<PathBuf> {
 
 /// Like [`write_draft`], and creates the folder if needed.
 fn write_private_draft(path: &Path, bytes: &[u8]) -> io::Result<PathBuf> {
-    if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
-        create_private_dir(dir)?;
-    }
+    create_private_dir(folder_of(path))?;
     write_draft(path, bytes, PRIVATE)
 }
 
 /// Writes and syncs a draft. The umask reduces `mode`.
 pub fn write_draft(path: &Path, bytes: &[u8], mode: u32) -> io::Result<PathBuf> {
-    let (draft, mut file) = open_draft(path, mode)?;
-    let written = file.write_all(bytes).and_then(|()| file.sync_all());
-    if written.is_err() {
-        let _best_effort = std::fs::remove_file(&draft);
-    }
-    written.map(|()| draft)
+    let draft = open_draft(path, mode)?;
+    draft.as_file().write_all(bytes)?;
+    draft.as_file().sync_all()?;
+    Ok(draft.into_temp_path().keep()?)
 }
 
-/// Creates an empty draft for a file in the same folder. Its name has a random suffix, and only its owner may read it.
+/// Creates an empty draft for a file in the same folder. Only its owner may read it.
 pub fn create_draft(path: &Path) -> io::Result<(PathBuf, File)> {
-    open_draft(path, PRIVATE)
+    let (file, draft) = open_draft(path, PRIVATE)?.keep()?;
+    Ok((draft, file))
 }
 
-fn open_draft(path: &Path, mode: u32) -> io::Result<(PathBuf, File)> {
-    let mut suffix = [0; 8];
-    getrandom::fill(&mut suffix).map_err(io::Error::other)?;
-    let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(format!(".{:016x}", u64::from_le_bytes(suffix)));
-    let draft = path.with_file_name(name);
-    let file = OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(&draft)?;
-    Ok((draft, file))
+fn open_draft(path: &Path, mode: u32) -> io::Result<NamedTempFile> {
+    let mut prefix = path.file_name().unwrap_or_default().to_owned();
+    prefix.push(".");
+
+    // If the library opened the file, its errors would name the draft, which means nothing to users.
+    Builder::new().prefix(&prefix).suffix(DRAFT_SUFFIX).make_in(folder_of(path), |draft| {
+        OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(draft)
+    })
 }
 
 /// Logs why an optional file is not used, unless it does not exist.
@@ -166,7 +152,53 @@ pub fn warn_unreadable(path: &Path, error: &io::Error) {
     }
 }
 
+fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
 fn sync_parent(path: &Path) -> io::Result<()> {
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    File::open(dir)?.sync_all()
+    File::open(folder_of(path))?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::MetadataExt as _;
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    fn mode(path: &Path) -> u32 {
+        path.metadata().unwrap().mode() & 0o777
+    }
+
+    #[test]
+    fn files_and_new_folders_are_private_unless_a_mode_is_given() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("keys/node.key");
+        write_new(&path, b"one").unwrap();
+        assert_eq!((mode(&path), mode(folder_of(&path))), (PRIVATE, 0o700));
+
+        // A new file shows what the umask leaves of this mode.
+        let ordinary = dir.path().join("ordinary");
+        fs::write(&ordinary, "").unwrap();
+        move_over(&write_draft(&path, b"two", 0o666).unwrap(), &path).unwrap();
+        assert_eq!(mode(&path), mode(&ordinary));
+
+        replace_file(&path, b"three").unwrap();
+        assert_eq!((mode(&path), fs::read_to_string(&path).unwrap().as_str()), (PRIVATE, "three"));
+    }
+
+    #[test]
+    fn a_refused_write_changes_nothing_and_leaves_no_draft() {
+        let dir = tempfile::tempdir().unwrap();
+        let [file, socket] = ["file", "socket"].map(|name| dir.path().join(name));
+        write_new(&file, b"one").unwrap();
+        let _listener = UnixListener::bind(&socket).unwrap();
+
+        assert_eq!(write_new(&file, b"two").unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(replace_file(&socket, b"two").unwrap_err().to_string(), "it is not a regular file");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "one");
+        assert_eq!(dir.path().read_dir().unwrap().count(), 2);
+    }
 }

@@ -109,15 +109,6 @@ pub struct BuiltComponent {
     pub compiler: Option<String>,
 }
 
-impl BuiltComponent {
-    /// Writes to a temporary file and renames it, so that a node that watches the file never reads a partial component.
-    pub fn write(&self, path: &Path) -> Result<(), BuildError> {
-        let temporary = path.with_extension("wasm.tmp");
-        let written = fs::write(&temporary, &self.bytes).and_then(|()| fs::rename(&temporary, path));
-        written.map_err(|source| BuildError::File { path: path.to_path_buf(), source })
-    }
-}
-
 /// Output of a language's build.
 struct CompilerOutput {
     label: Label,

@@ -9,9 +9,9 @@
 //! No cached code comes from the network: only [`Engine`](crate::Engine) stores code that it compiled itself.
 
 use std::fmt;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -133,18 +133,12 @@ impl Cache {
 
     fn write(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
-        let draft = path.with_extension(DRAFT_EXTENSION);
-        // A draft may be left over from a crash. Usually there is none, and this fails.
-        let _best_effort = fs::remove_file(&draft);
-
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
-        let written = parts.iter().try_for_each(|part| file.write_all(part)).and_then(|()| file.sync_all());
-
-        let renamed = written.and_then(|()| fs::rename(&draft, path));
-        if renamed.is_err() {
-            let _best_effort = fs::remove_file(&draft);
-        }
-        renamed
+        // Only its owner may read a temporary file.
+        let mut draft = tempfile::Builder::new().suffix(&format!(".{DRAFT_EXTENSION}")).tempfile_in(&self.dir)?;
+        parts.iter().try_for_each(|part| draft.write_all(part))?;
+        draft.as_file().sync_all()?;
+        draft.persist(path)?;
+        Ok(())
     }
 
     fn evict(&self) {
@@ -282,7 +276,7 @@ mod tests {
 
         for length in [0, 1, TAG_BYTES - 1, TAG_BYTES, TAG_BYTES + 1, whole - 1, whole + 1] {
             cache.put(component, &ENGINE, CODE);
-            OpenOptions::new().write(true).open(&path).unwrap().set_len(length as u64).unwrap();
+            File::options().write(true).open(&path).unwrap().set_len(length as u64).unwrap();
             rig.assert_discarded(&cache, component, &ENGINE, &format!("truncated to {length} bytes"));
         }
     }

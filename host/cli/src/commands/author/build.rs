@@ -54,7 +54,7 @@ impl Build {
 
         let built = build(&self.dir, &BuildOptions { locked: self.locked, target_dir: self.target_dir })?;
         let path = out.map_or_else(|| self.dir.join(format!("{}.wasm", built.label.name)), Path::to_path_buf);
-        built.write(&path).map_err(|error| Failure::plain(error.to_string()))?;
+        Destination::find(&path, Existing::Replace)?.shared().write(&built.bytes)?;
 
         let file = path.display().to_string();
         let digest = built.digest.to_string();

@@ -3,8 +3,6 @@
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Seek as _, Write as _};
 
-use local::files::create_draft;
-
 use crate::failure::Failure;
 
 /// A shorter list needs no file.
@@ -37,11 +35,7 @@ impl Spool {
     fn spill(&mut self) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
-            None => {
-                let (path, file) = create_draft(&std::env::temp_dir().join("pingward-verify"))?;
-                std::fs::remove_file(path)?;
-                self.file.insert(file)
-            }
+            None => self.file.insert(tempfile::tempfile()?),
         };
 
         file.write_all(self.end.as_bytes())?;
