@@ -52,7 +52,8 @@ fn only_https_uses_the_proxy_unless_no_proxy_names_the_host() {
     let proxy = format!("http://ann:word@{proxy}");
     let https = format!("https://localhost:{}/hidden", secure.port());
     let http = format!("http://{plain}/hidden");
-    let others = [("HTTP_PROXY", proxy.as_str()), ("ALL_PROXY", &proxy), ("SSL_CERT_FILE", file.to_str().unwrap())];
+    let others =
+        [("HTTP_PROXY", proxy.as_str()), ("ALL_PROXY", proxy.as_str()), ("SSL_CERT_FILE", file.to_str().unwrap())];
 
     for command in [["status", "--json", "--api"], ["notify", "test", "--webhook"]] {
         for (url, variable, no_proxy, uses_proxy) in [
@@ -82,7 +83,21 @@ fn an_unusable_proxy_is_named_without_its_password_or_the_url_of_the_hook() {
     let hook = format!("https://{closed}/hidden");
 
     for proxy in [format!("http://ann:hidden@{closed}"), "http://ann:hidden@[".into()] {
-        let (has_succeeded, errors) = run_with(&["notify", "test", "--webhook", &hook], &[("HTTPS_PROXY", &proxy)]);
+        let (has_succeeded, errors) =
+            run_with(&["notify", "test", "--webhook", &hook], &[("HTTPS_PROXY", proxy.as_str())]);
         assert!(!has_succeeded && errors.contains("HTTPS_PROXY") && !errors.contains("hidden"), "{errors}");
     }
+}
+
+#[test]
+fn plain_http_reads_no_certificate_authorities() {
+    let folder = tempfile::tempdir().unwrap();
+    let missing = folder.path().join("missing");
+    let variables = ["SSL_CERT_FILE", "SSL_CERT_DIR"].map(|name| (name, missing.to_str().unwrap()));
+    let (server, _) = Website::fixed("200 OK", r#"{"round": 12}"#).start_thread(Ipv4Addr::LOCALHOST);
+
+    let (has_succeeded, errors) = run_with(&["status", "--json", "--api", &format!("http://{server}")], &variables);
+    assert!(has_succeeded, "{errors}");
+    let (_, errors) = run_with(&["status", "--json", "--api", &format!("https://{server}")], &variables);
+    assert!(errors.contains("SSL_CERT_FILE cannot be read"), "{errors}");
 }

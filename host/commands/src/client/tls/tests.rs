@@ -28,13 +28,12 @@ fn valid_for(name: &str) -> CertificateParams {
     CertificateParams::new(vec![name.to_owned()]).unwrap()
 }
 
-/// Reads `/v1/status` through a proxy with TLS on loopback, under the path `/pingward`. The client trusts only
-/// `trusted`. Returns the client's result and the request's first line.
-async fn get_over_tls(
+/// Answers one request over TLS, and returns its first line.
+async fn serve(
+    listener: TcpListener,
     certificate: &CertificateParams,
     issuer: &CertifiedIssuer<'static, KeyPair>,
-    trusted: &CertifiedIssuer<'static, KeyPair>,
-) -> (Result<Value, Failure>, io::Result<String>) {
+) -> io::Result<String> {
     let key = KeyPair::generate().unwrap();
     let certificate = certificate.signed_by(&key, issuer).unwrap();
     let config = ServerConfig::builder_with_provider(net::tls::provider())
@@ -44,17 +43,25 @@ async fn get_over_tls(
         .with_single_cert(vec![certificate.der().clone()], PrivatePkcs8KeyDer::from(key.serialize_der()).into())
         .unwrap();
 
+    let (stream, _) = listener.accept().await?;
+    let mut stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await?;
+    let mut request = vec![0; 4_096];
+    let length = stream.read(&mut request).await?;
+    stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 13\r\n\r\n{\"round\": 12}").await?;
+    stream.shutdown().await?;
+    Ok(String::from_utf8_lossy(&request[..length]).lines().next().unwrap_or_default().to_owned())
+}
+
+/// Reads `/v1/status` through a proxy with TLS on loopback, under the path `/pingward`. The client trusts only
+/// `trusted`. Returns the client's result and the request's first line.
+async fn get_over_tls(
+    certificate: &CertificateParams,
+    issuer: &CertifiedIssuer<'static, KeyPair>,
+    trusted: &CertifiedIssuer<'static, KeyPair>,
+) -> (Result<Value, Failure>, io::Result<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://localhost:{}/pingward/", listener.local_addr().unwrap().port());
-    let server = async {
-        let (stream, _) = listener.accept().await?;
-        let mut stream = TlsAcceptor::from(Arc::new(config)).accept(stream).await?;
-        let mut request = vec![0; 4_096];
-        let length = stream.read(&mut request).await?;
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 13\r\n\r\n{\"round\": 12}").await?;
-        stream.shutdown().await?;
-        Ok(String::from_utf8_lossy(&request[..length]).lines().next().unwrap_or_default().to_owned())
-    };
+    let server = serve(listener, certificate, issuer);
 
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("authority.pem");
@@ -74,6 +81,16 @@ async fn a_server_of_a_trusted_authority_is_read_under_its_path() {
     let (answer, request) = get_over_tls(&valid_for("localhost"), &authority, &authority).await;
     assert_eq!(answer.unwrap(), json!({ "round": 12 }));
     assert_eq!(request.unwrap(), "GET /pingward/v1/status HTTP/1.1");
+}
+
+#[tokio::test]
+async fn the_port_of_the_own_node_may_have_any_certificate() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let api = ApiClient::own_tls_port(listener.local_addr().unwrap()).unwrap();
+    let (certificate, issuer) = (valid_for("ward.example"), authority("unknown"));
+    let (_, answer) = tokio::join!(serve(listener, &certificate, &issuer), api.get("/v1/status"));
+    assert_eq!(answer.unwrap(), json!({ "round": 12 }));
+    assert!(api.tls.proxy().is_none());
 }
 
 #[tokio::test]
@@ -134,15 +151,6 @@ async fn a_server_without_tls_is_recognised() {
     let failure = answer.unwrap_err();
     assert_eq!(failure.message, "127.0.0.1 does not answer with TLS on this port");
     assert!(failure.hint.unwrap().contains("http://"));
-}
-
-#[tokio::test]
-async fn plain_http_reads_no_authorities() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
-    drop(listener);
-    assert!(api.get("/v1/status").await.unwrap_err().is_unreachable());
-    assert!(api.tls.config.lock().is_none());
 }
 
 #[test]
