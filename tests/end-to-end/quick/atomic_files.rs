@@ -18,7 +18,10 @@ fn a_file_is_flushed_before_it_gets_its_name_and_its_folder_afterwards() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
     let trace = std::fs::read_to_string(trace).unwrap();
-    let position = |text: &str| trace.find(text).unwrap_or_else(|| panic!("{text} is missing:\n{trace}"));
-    let steps = [position(".draft>)"), position("/owner.key\""), position(&format!("<{}>)", keys.display()))];
+    let position = |call: &str, path: &str| {
+        let found = trace.lines().position(|line| line.contains(call) && line.contains(path));
+        found.unwrap_or_else(|| panic!("{call} {path} is missing:\n{trace}"))
+    };
+    let steps = [position("fsync(", "/owner.key."), position("(", "/owner.key\""), position("fsync(", "/keys>")];
     assert!(steps.is_sorted(), "{trace}");
 }

@@ -35,8 +35,6 @@ pub const SOCKET_FILE: &str = "admin.sock";
 
 /// The mode of a file that only its owner may read.
 pub const PRIVATE: u32 = 0o600;
-/// The draft of `NAME` is `NAME.RANDOM.draft`.
-pub const DRAFT_SUFFIX: &str = ".draft";
 
 /// What a user can do about this error of a file or folder.
 pub fn io_hint(error: &io::Error) -> &'static str {
@@ -129,18 +127,19 @@ pub fn write_draft(path: &Path, bytes: &[u8], mode: u32) -> io::Result<PathBuf> 
     Ok(draft.into_temp_path().keep()?)
 }
 
-/// Creates an empty draft for a file in the same folder. Only its owner may read it.
+/// Creates an empty draft for a file in the same folder. Its name has a random suffix, and only its owner may read it.
 pub fn create_draft(path: &Path) -> io::Result<(PathBuf, File)> {
     let (file, draft) = open_draft(path, PRIVATE)?.keep()?;
     Ok((draft, file))
 }
 
 fn open_draft(path: &Path, mode: u32) -> io::Result<NamedTempFile> {
-    let mut prefix = path.file_name().unwrap_or_default().to_owned();
-    prefix.push(".");
+    // The folder of backups recognises drafts by these hex digits. The library's letters could match a user's file.
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    name.push(format!(".{:016x}", getrandom::u64().map_err(io::Error::other)?));
 
     // If the library opened the file, its errors would name the draft, which means nothing to users.
-    Builder::new().prefix(&prefix).suffix(DRAFT_SUFFIX).make_in(folder_of(path), |draft| {
+    Builder::new().prefix(&name).rand_bytes(0).make_in(folder_of(path), |draft| {
         OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(draft)
     })
 }
