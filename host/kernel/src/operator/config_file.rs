@@ -298,7 +298,7 @@ impl State {
         match key {
             FileKey::Setting(name) => {
                 let value = settings.value(name).map(FileValue::Setting).unwrap_or_default();
-                InCluster { value, as_builtin: None, is_switched_off: false }
+                InCluster { value, as_builtin: None, is_switched_off: false, has_slot_rules: false }
             }
             FileKey::Policy(slot) => {
                 let target = self.slot(*slot).row.target();
@@ -306,6 +306,7 @@ impl State {
                     value: target.map(FileValue::Policy).unwrap_or_default(),
                     as_builtin: target.and_then(|policy| self.as_builtin(&policy)),
                     is_switched_off: *slot == Slot::Check && settings.check_mode() == CheckMode::Off,
+                    has_slot_rules: self.has(Feature::SafeDefaults) && (target.is_some() || *slot == Slot::Check),
                 }
             }
         }
@@ -340,6 +341,7 @@ impl State {
             if operate.by != AuthMethod::File {
                 history.overrule();
             }
+            history.forget_waited();
             history.resolve(&cluster);
         }
     }

@@ -5,7 +5,12 @@
 //! - A value that no file had before is an edit.
 //! - A value that follows the file's previous one in the history is a late copy, and changes nothing.
 //! - Any other value is a return, which looks exactly like an old copy. It is an edit only if the files still decide the
-//!   key, and most of them agree. Until then it is held. A deletion is a return too.
+//!   key, and most of them agree. Until then it is held. The deletion of a setting is a return too.
+//!
+//! Slots have two more rules from [`Feature::SafeDefaults`](crate::Feature::SafeDefaults) on:
+//!
+//! - The deletion of a section asks for nothing. It only withdraws a pending edit.
+//! - A return to an edit that has only waited since the slot's last decision is an edit again.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -23,6 +28,8 @@ pub(super) struct InCluster {
     pub as_builtin: Option<FileValue>,
     /// A check has no default, so the deletion of its section is complete only when checks are off.
     pub is_switched_off: bool,
+    /// Whether the two rules for slots hold. They do not hold for an empty slot that has a default to get.
+    pub has_slot_rules: bool,
 }
 
 impl InCluster {
@@ -56,6 +63,9 @@ pub(super) struct KeyHistory {
     /// A super whose file has never named the key has no copy.
     #[n(4)]
     copies: BTreeMap<NodeId, FileCopy>,
+    /// The versions that have been pending since the last operation on the slot. `None` is encoded as before this field.
+    #[n(5)]
+    waited: Option<Vec<FileValue>>,
 }
 
 /// The key in the file of one super.
@@ -80,6 +90,7 @@ impl Default for KeyHistory {
             ended: Some(FileValue::Absent),
             applied: None,
             copies: BTreeMap::new(),
+            waited: None,
         }
     }
 }
@@ -140,6 +151,10 @@ impl KeyHistory {
 
     /// Accepts a return on which the files agree, and ends an edit that the cluster has applied.
     pub fn resolve(&mut self, cluster: &InCluster) {
+        if cluster.has_slot_rules {
+            self.apply_slot_rules();
+        }
+
         let latest = self.latest().clone();
         if latest != self.accepted && self.is_agreed() {
             let withdraws_edit = self.ended.as_ref() == Some(&latest);
@@ -163,6 +178,28 @@ impl KeyHistory {
         if is_wanted && self.entries_with(&self.accepted).any(|entry| cluster.has(entry)) {
             self.end(Some(cluster.value.clone()));
         }
+
+        if cluster.has_slot_rules && self.pending().next().is_some() {
+            let waited = self.waited.get_or_insert_default();
+            waited.retain(|value| *value != self.accepted && self.versions.contains(value));
+            waited.push(self.accepted.clone());
+        }
+    }
+
+    /// Neither a deletion nor an edit that has only waited can undo a decision, so the other files need not agree.
+    fn apply_slot_rules(&mut self) {
+        let latest = self.latest().clone();
+        if latest == FileValue::Absent || self.waited.iter().flatten().any(|value| *value == latest) {
+            self.accepted = latest;
+        }
+        if self.accepted == FileValue::Absent {
+            self.ended = Some(FileValue::Absent);
+        }
+    }
+
+    /// After a decision, a value that has waited may be an old copy like any other.
+    pub fn forget_waited(&mut self) {
+        self.waited = None;
     }
 
     /// An operator's decision is later than all edits so far.
@@ -190,6 +227,10 @@ impl KeyHistory {
     pub fn unapplied(&self, key: &FileKey, cluster: &InCluster) -> Vec<UnappliedEdit> {
         let mut edits: Vec<UnappliedEdit> = Vec::new();
         for (node, copy) in self.copies.iter().filter(|(_, copy)| !cluster.has(&copy.entry)) {
+            if cluster.has_slot_rules && copy.entry.written == FileValue::Absent {
+                continue;
+            }
+
             let hold = self.hold(copy, cluster);
             if hold.is_none() && !self.is_pending(&copy.entry) {
                 continue;

@@ -12,6 +12,8 @@ use crate::{Command, FeatureLevel, Genesis, Restore, Super};
 
 const SETTING: &str = "round.second_ping_bp";
 const POLICY: FileKey = FileKey::Policy(Slot::Reward);
+/// The last level at which a deleted section returns to its default, as a setting does.
+const BEFORE_SLOT_RULES: FeatureLevel = FeatureLevel(14);
 
 fn setting(number: u64) -> Vec<SettingChange> {
     vec![SettingChange { key: SETTING.into(), value: (Settings::default().second_ping_bp + number).to_string() }]
@@ -40,7 +42,11 @@ impl Group {
 
     /// All files say 1.
     fn new(size: usize) -> Self {
-        let mut group = Self::at_level(FeatureLevel::NEWEST, size);
+        Self::with_files(FeatureLevel::NEWEST, size)
+    }
+
+    fn with_files(level: FeatureLevel, size: usize) -> Self {
+        let mut group = Self::at_level(level, size);
         group.edit(0, 1);
         group.seat(size);
         group.edit_all(1);
@@ -152,6 +158,12 @@ impl Group {
         self.world.state.unapplied_edits(&self.reading(0)).iter().any(|edit| edit.entry.effective == policy)
     }
 
+    /// The cluster's policy, and the edits of its section that have not applied.
+    fn slot_outcome(&self) -> (u64, Vec<Option<Hold>>) {
+        let edits = self.world.state.unapplied_edits(&self.reading(0));
+        (self.target(), edits.iter().filter(|edit| edit.key == POLICY).map(|edit| edit.hold).collect())
+    }
+
     /// The cluster's value, and the edits that have not applied. Both are the same for the policy and the setting.
     #[track_caller]
     fn outcome(&self) -> (u64, Vec<Option<Hold>>) {
@@ -193,9 +205,78 @@ fn a_return_applies_when_most_files_have_it() {
     group.edit(1, 1);
     assert_eq!(group.outcome(), (1, vec![]));
 
-    for number in [2, 1, 0, 2] {
+    for number in [2, 1, 2] {
         group.edit_all(number);
         assert_eq!(group.outcome(), (number, vec![]));
+    }
+}
+
+#[test]
+fn a_deleted_section_keeps_its_policy_while_a_deleted_setting_returns_to_its_default() {
+    for size in [1, 3] {
+        let mut group = Group::new(size);
+        group.edit_all(2);
+        for at in 0..size {
+            group.edit(at, 0);
+            assert_eq!(group.slot_outcome(), (2, vec![]));
+        }
+        assert_eq!(group.world.state.latest_settings().value(SETTING).unwrap(), setting(0)[0].value);
+
+        group.edit_all(1);
+        assert_eq!(group.outcome(), (1, vec![]), "the files still decide");
+    }
+}
+
+#[test]
+fn a_deleted_section_withdraws_the_pending_edit_of_its_file() {
+    let mut group = Group::new(3);
+    (0..2).for_each(|at| group.report(at, 2, false));
+    group.report(2, 0, false);
+    assert_eq!(group.slot_outcome(), (1, vec![None]), "that file never had the edit");
+
+    group.edit(0, 0);
+    assert_eq!(group.slot_outcome(), (1, vec![]));
+}
+
+#[test]
+fn a_new_cluster_gets_the_default_of_a_section_that_its_file_lacks() {
+    let mut group = Group::at_level(FeatureLevel::NEWEST, 1);
+    group.edit(0, 0);
+    assert_eq!(group.outcome(), (0, vec![]));
+
+    let mut group = Group::at_level(FeatureLevel::NEWEST, 1);
+    group.report(0, 2, false);
+    group.edit(0, 0);
+    assert_eq!(group.slot_outcome(), (0, vec![]));
+}
+
+#[test]
+fn at_level_14_a_deleted_section_returns_to_its_default_unless_the_level_rises_first() {
+    let mut group = Group::with_files(BEFORE_SLOT_RULES, 3);
+    group.edit_all(0);
+    assert_eq!(group.outcome(), (0, vec![]));
+
+    let mut group = Group::with_files(BEFORE_SLOT_RULES, 1);
+    group.report(0, 0, false);
+    assert_eq!(group.outcome(), (1, vec![None]));
+    group.world.raise_level(FeatureLevel::NEWEST);
+    group.edit(0, 0);
+    assert_eq!(group.slot_outcome(), (1, vec![]));
+}
+
+#[test]
+fn an_edit_that_has_only_waited_is_pending_again_until_the_next_decision() {
+    for (size, undone) in [(1, 1), (1, 0), (3, 1), (3, 0)] {
+        let mut group = Group::new(size);
+        group.command(9);
+        for (number, holds) in [(2, vec![None]), (3, vec![None]), (undone, vec![]), (2, vec![None]), (undone, vec![])] {
+            group.report(0, number, false);
+            assert_eq!(group.slot_outcome(), (9, holds), "{number} on {size} supers");
+        }
+
+        group.command(8);
+        group.report(0, 2, false);
+        assert_eq!(group.slot_outcome(), (8, vec![Some(Hold::LaterDecision)]));
     }
 }
 
@@ -213,8 +294,8 @@ fn neither_an_old_copy_nor_a_deletion_undoes_a_command() {
 
         group.command(1);
         assert_eq!(group.outcome(), (1, vec![]));
-        group.edit_all(0);
-        assert_eq!(group.outcome(), (0, vec![]), "the command has handed the key back to the files");
+        group.edit_all(2);
+        assert_eq!(group.outcome(), (2, vec![]), "the command has handed the key back to the files");
     }
 }
 
@@ -321,15 +402,17 @@ fn an_upgrade_alone_is_no_edit() {
         }
 
         group.edit_all(0);
-        assert_eq!(group.outcome(), (if is_overruled { 9 } else { 0 }, vec![]));
+        assert_eq!(group.slot_outcome(), (if is_overruled { 9 } else { 1 }, vec![]));
+        let expected = setting(if is_overruled { 9 } else { 0 });
+        assert_eq!(group.world.state.latest_settings().value(SETTING).unwrap(), expected[0].value);
     }
 }
 
 #[test]
 fn an_edit_during_the_upgrade_applies_on_a_single_super_and_is_held_in_a_group() {
-    for number in [2, 0] {
+    for (number, level) in [(2, FeatureLevel::NEWEST), (0, BEFORE_SLOT_RULES)] {
         let mut single = Group::before_upgrade(1);
-        single.world.raise_level(FeatureLevel::NEWEST);
+        single.world.raise_level(level);
         single.edit(0, number);
         assert_eq!(single.outcome(), (number, vec![]));
 
@@ -339,7 +422,7 @@ fn an_edit_during_the_upgrade_applies_on_a_single_super_and_is_held_in_a_group()
         assert_eq!(group.outcome(), held);
         assert!(group.operate(AuthMethod::File, Operation::ReadFile(Box::new(group.reading(0)))).is_err());
 
-        group.world.raise_level(FeatureLevel::NEWEST);
+        group.world.raise_level(level);
         group.edit_all(number);
         assert_eq!(group.outcome(), held);
         group.command(number);
