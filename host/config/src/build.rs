@@ -72,7 +72,7 @@ pub fn build_policies(values: &mut Values) -> Result<BTreeMap<Slot, PolicySource
     require_check_component(values, &named);
 
     let missing = component_paths(&named).filter(|(_, path)| !paths::may_exist(path));
-    let missing: Vec<ConfigProblem> = missing.map(|(slot, path)| missing_component(values, slot, path)).collect();
+    let missing: Vec<ConfigProblem> = missing.map(|(slot, path)| missing_or_builtin(values, slot, path)).collect();
     values.problems.extend(missing);
 
     if named.is_empty() && values.problems.is_empty() {
@@ -265,6 +265,15 @@ fn missing_component(values: &Values, slot: Slot, path: &Path) -> ConfigProblem 
         (format!("{key}: there is no file {}", path.display()), hint)
     };
     ConfigProblem { location: values.location(key.name), message, hint: hint.into() }
+}
+
+/// This is apart from [`missing_component`], so that the follower's program does not link all built-in components.
+fn missing_or_builtin(values: &Values, slot: Slot, path: &Path) -> ConfigProblem {
+    let mut problem = missing_component(values, slot, path);
+    if let Some(question) = path.file_name().and_then(|name| crate::builtin::suggestion(&name.to_string_lossy())) {
+        problem.hint = format!("{question} If not: paths are relative to the folder of this file");
+    }
+    problem
 }
 
 fn check(values: &mut Values, config: &Config) {

@@ -47,7 +47,7 @@ impl Values {
     pub fn read_policies(path: &Path, source: &str) -> Self {
         let mut values = Self { file: path.into(), ..Self::default() };
         // A misspelt section is read too, and so reported. Otherwise its slot would pass for one that the file omits.
-        values.read_file(path, source, |name| nearest(name, ["policy", "policies"].into_iter()).is_some());
+        values.read_file(path, source, resembles_policy);
         values
     }
 
@@ -133,8 +133,7 @@ impl Values {
                     });
                 }
             } else {
-                let (message, hint) =
-                    describe_unknown_key(section, key.get_ref(), matches!(value.get_ref(), DeValue::Table(_)));
+                let (message, hint) = describe_unknown_key(section, key.get_ref(), value.get_ref().as_table());
                 self.problems.push(ConfigProblem { location: locate(&key.span()), message, hint });
             }
         }
@@ -214,16 +213,31 @@ fn is_within(known: &str, section: &str) -> bool {
     known.strip_prefix(section).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-fn describe_unknown_key(section: &str, key: &str, is_table: bool) -> (String, String) {
-    let name = join(section, key);
-    if is_table && (section.is_empty() || section == "policy") {
-        let near = nearest(&name, SECTIONS.iter().map(|(known, _)| *known));
-        let known: Vec<&str> = SECTIONS.iter().map(|(known, _)| *known).collect();
-        let hint = match near {
-            Some(near) => format!("did you mean [{near}]?"),
-            None => format!("the sections are {}", known.join(", ")),
-        };
-        return (format!("there is no section [{name}]"), hint);
+fn resembles_policy(name: &str) -> bool {
+    nearest(name, ["policy", "policies"].into_iter()).is_some()
+}
+
+/// What to do about the unknown section `key` within `section`.
+fn section_hint(section: &str, key: &str, table: &DeTable<'_>) -> String {
+    let is_misspelt_policy = section.is_empty() && resembles_policy(key);
+    let is_policy = is_misspelt_policy || section == "policy";
+    let meant = match table.iter().next() {
+        Some((slot, _)) if is_misspelt_policy => join("policy", slot.get_ref()),
+        _ => join(section, key),
+    };
+
+    let all = SECTIONS.iter().map(|(known, _)| *known);
+    let known: Vec<&str> = all.filter(|known| !is_policy || is_within(known, "policy")).collect();
+    match nearest(&meant, known.iter().copied()) {
+        Some(near) => format!("did you mean [{near}]?"),
+        None => format!("the sections are {}", known.join(", ")),
+    }
+}
+
+/// `table` is the key's value, if that is a table.
+fn describe_unknown_key(section: &str, key: &str, table: Option<&DeTable<'_>>) -> (String, String) {
+    if let Some(table) = table.filter(|_| section.is_empty() || section == "policy") {
+        return (format!("there is no section [{}]", join(section, key)), section_hint(section, key, table));
     }
 
     let message = if section.is_empty() {

@@ -432,6 +432,8 @@ fn a_mistake_in_a_file_of_policies_does_not_pass_for_an_omitted_slot() {
     for (text, expected) in [
         ("[node]\nrole = \"super\"", "the file names no policy"),
         ("[polcy.ban]\nconfig = {}", "there is no section [polcy]"),
+        ("[polcy.reward]\nconfig = {}", "did you mean [policy.reward]?"),
+        ("[policy.reward]\ncomponent = \"reward-table\"", "did you mean `builtin:reward-table`?"),
         ("[policies.ban]\nconfig = {}", "there is no section [policies]"),
         ("[policy.bans]\nconfig = {}", "did you mean [policy.ban]?"),
         ("[policy.ban]\nconfg = {}", "did you mean `config`?"),

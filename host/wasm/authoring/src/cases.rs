@@ -88,7 +88,7 @@ pub enum CaseError {
         position: Option<(usize, usize)>,
         /// What is wrong.
         message: String,
-        /// For a misspelt word: a suggestion, such as "did you mean `rounds`?".
+        /// How to fix it, such as "did you mean `rounds`?".
         hint: Option<String>,
     },
     /// A case is invalid.
@@ -122,7 +122,7 @@ impl CaseError {
         }
     }
 
-    /// For a misspelt word: a suggestion, such as "did you mean `rounds`?".
+    /// How to fix it, such as "did you mean `rounds`?".
     pub fn hint(&self) -> Option<&str> {
         match self {
             Self::File { hint, .. } => hint.as_deref(),

@@ -87,7 +87,7 @@ impl ConnectionOptions {
     ) -> Result<ApiClient, Failure> {
         let token = self.token(rights, env)?;
         let config_file = match rights {
-            Rights::Required if token.is_none() => Some(self.operators_config(env)?),
+            Rights::Required if token.is_none() => Some(self.operators_config(url, env)?),
             _ if self.config.is_some() || url.is_some() || env.api.is_some() => self.config.clone(),
             Rights::Required | Rights::Optional if env.default_config.exists() => Some(env.default_config.clone()),
             Rights::Required | Rights::Optional => None,
@@ -128,10 +128,17 @@ impl ConnectionOptions {
     }
 
     /// The config that gives an operator without a token the rights.
-    fn operators_config(&self, env: &Environment) -> Result<PathBuf, Failure> {
+    fn operators_config(&self, url: Option<&str>, env: &Environment) -> Result<PathBuf, Failure> {
         let file = self.config.as_ref().unwrap_or(&env.default_config);
         if config::paths::may_exist(file) {
             return Ok(file.clone());
+        }
+
+        if self.config.is_none() && (url.is_some() || env.api.is_some()) {
+            return Err(Failure::usage(
+                "this command needs an operator's token, and there is none",
+                "add --token-file FILE, or set PINGWARD_TOKEN; on a super's machine, --config FILE works too",
+            ));
         }
         Err(Failure::usage(
             format!("{} does not exist, and there is no token: this command needs one of them", file.display()),

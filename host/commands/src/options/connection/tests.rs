@@ -59,6 +59,12 @@ fn always(url: &str, token: &str) -> (String, Option<Token>) {
 }
 
 #[test]
+fn an_address_without_a_token_asks_for_the_token() {
+    let failure = Machine::new().change("--api 127.0.0.1:1").unwrap_err();
+    assert_eq!(failure.message, "this command needs an operator's token, and there is none");
+}
+
+#[test]
 fn options_rank_above_variables_and_variables_above_the_default() {
     let mut machine = Machine::new();
     assert_eq!(machine.read(""), (DEFAULT_URL.into(), None));

@@ -393,6 +393,16 @@ pub(super) fn read(text: &str) -> Result<(Source, File), CaseError> {
     let source = Source(text.into());
     let file = toml::from_str(text).map_err(|error| {
         let message = error.message().trim().replace('\n', "; ");
+        if message == "missing field `case`" {
+            let hint =
+                "begin each case with a line [[case]], or delete the file; `pingward policy new` writes examples";
+            return CaseError::File {
+                position: None,
+                message: "the file has no cases".into(),
+                hint: Some(hint.into()),
+            };
+        }
+
         let hint = suggestion(&message);
         CaseError::File { position: error.span().map(|span| source.position(span.start)), message, hint }
     })?;

@@ -18,6 +18,15 @@ fn run_cases(slot: Slot, text: &str) -> Vec<CaseResult> {
 }
 
 #[test]
+fn a_file_without_cases_is_refused_with_a_hint() {
+    for text in ["", "# later\n"] {
+        let error = cases(text).err().unwrap();
+        assert_eq!(error.to_string(), "the file has no cases");
+        assert!(error.hint().unwrap().contains("[[case]]"));
+    }
+}
+
+#[test]
 fn rounds_are_settled_by_the_kernel() {
     let results = run_cases(
         Slot::Ban,
