@@ -6,6 +6,7 @@ use cluster::kit::{
     Site, get, repository_file, run_with_leader, seal_record, slot_of_round, start_demo, start_followers, start_group,
     start_super, until, wait_for_round, wait_for_rounds, wait_until_paid_again,
 };
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 const REWARD: &str = "[policy.reward]\nconfig = { points_per_round = 12 }\n";
@@ -21,8 +22,9 @@ fn apply(site: &Site, file: &str, options: &[&str]) -> (i32, String) {
 #[track_caller]
 fn assert_result((code, text): (i32, String), expected_code: i32, phrases: &[&str]) {
     assert_eq!(code, expected_code, "{text}");
+    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in phrases {
-        assert!(text.contains(phrase), "{phrase}: {text}");
+        assert!(text.contains(phrase) || unwrapped.contains(phrase), "{phrase}: {text}");
     }
 }
 
@@ -115,10 +117,12 @@ fn a_dry_run_a_missing_answer_and_one_bad_section_change_nothing() {
 
     assert_result(apply(&site, REWARD, &[]), 2, &["no terminal", "Apply the file"]);
     let unpaid = "[policy.reward]\ncomponent = 'builtin:work-share'\n";
-    assert_result(apply(&site, unpaid, &[]), 2, &["warning: reward: ", "would pay nobody", "despite the warning?"]);
+    let lines = ["removes ", "points_per_round", "warning: reward: ", "would pay nobody", "despite the warning?"];
+    assert_result(apply(&site, unpaid, &[]), 2, &lines);
 
     let misspelt = format!("{REWARD}[policy.ban]\nconfig = {{ bann = 40 }}\n");
-    assert_result(apply(&site, &misspelt, &["--yes"]), 1, &["[policy.ban]", "bann"]);
+    let lines = ["policies.toml, [policy.ban]", "bann", "without `component` means builtin:ban-strikes"];
+    assert_result(apply(&site, &misspelt, &["--yes"]), 1, &lines);
 
     let own_config = format!("{}[policy.reward]\nconfig = {{ points_per_round = 10 }}\n", site.config());
     assert_result(apply(&site, &own_config, &["--check"]), 0, &["reward   unchanged"]);
@@ -143,12 +147,32 @@ fn with_a_notice_period_the_command_ends_when_all_changes_are_scheduled() {
     assert_result(apply(&site, &file, &["--check"]), 0, &[&scheduled]);
     assert_eq!(steps(&site), before);
 
+    let split = format!("check would still change in round {round}, but without reward");
+    let corrected = file.replace("12", "13");
+    assert_result(apply(&site, &corrected, &[]), 2, &[&split, "This splits a joint change", "To keep that change"]);
+
     // The reverted file equals the active policy, but not the scheduled one.
     let reverted = REWARD.replace("12", "10");
     assert_result(apply(&site, &reverted, &["--check"]), 1, &["reward   differs"]);
-    assert_result(apply(&site, &reverted, &[]), 2, &["warning: reward: ", "despite the warning?"]);
+    let cancels = format!("cancels the change scheduled for round {round}");
+    assert_result(apply(&site, &reverted, &[]), 2, &[&cancels, "would stay active", "despite the warning?"]);
     assert_result(apply(&site, &reverted, &["--yes"]), 0, &[]);
     assert_result(apply(&site, &reverted, &["--check"]), 0, &["reward   unchanged"]);
+}
+
+#[test]
+fn a_section_moves_from_the_config_file_to_a_file_of_policies_without_a_change() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, process) = start_super(folder.path(), REWARD);
+    wait_for_round(&site.api, 1);
+    let before = steps(&site);
+
+    site.edit_config(REWARD, "");
+    process.signal(Signal::HUP);
+    process.wait_for_line("the reload", |line| line.contains("config file reloaded"));
+    wait_for_rounds(&site.api, 3);
+    assert_result(apply(&site, REWARD, &["--check"]), 0, &["reward   unchanged"]);
+    assert_eq!(steps(&site), before);
 }
 
 #[test]

@@ -11,9 +11,19 @@ pub fn diff_lines(diff: &[Difference]) -> String {
 
 /// A text for each value that changes.
 pub fn diff_texts(diff: &[Difference]) -> Vec<String> {
-    let has_other_component = diff.iter().any(|difference| difference.key == COMPONENT_KEY);
-    let shown = diff.iter().filter(|difference| !(has_other_component && is_obsolete_key(difference)));
+    let shown = diff.iter().filter(|difference| !(has_other_component(diff) && is_obsolete_key(difference)));
     shown.map(|difference| field(&without_needless_hashes(difference))).collect()
+}
+
+/// Names the keys that go with the replaced component, which [`diff_texts`] leaves out. `None` if there are none.
+pub fn removed_keys_text(diff: &[Difference]) -> Option<String> {
+    let removed = diff.iter().filter(|difference| has_other_component(diff) && is_obsolete_key(difference));
+    let keys: Vec<String> = removed.map(|difference| field(&difference.key)).collect();
+    (!keys.is_empty()).then(|| format!("removes {}", keys.join(", ")))
+}
+
+fn has_other_component(diff: &[Difference]) -> bool {
+    diff.iter().any(|difference| difference.key == COMPONENT_KEY)
 }
 
 /// Whether only the replaced kind of policy has this key. A key that returns to an unknown default reads `→ default`.

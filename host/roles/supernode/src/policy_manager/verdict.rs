@@ -127,11 +127,13 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         && !scheduled.is_rollback
         && ![Some(digest), row.active].contains(&scheduled.policy)
     {
-        let text = format!(
-            "the policy would cancel the change that is scheduled for round {}. To keep that change, wait for its round, \
-             or include it in this policy",
-            scheduled.round.0
-        );
+        let sequel = if row.active == Some(digest) {
+            "It is the active policy, and would stay active"
+        } else {
+            "To keep that change, wait for its round, or include it in this policy"
+        };
+        let text =
+            format!("the policy would cancel the change that is scheduled for round {}. {sequel}", scheduled.round.0);
         concerns.push(PolicyConcern::new(ConcernKind::ReplacesScheduled, text));
     }
     concerns

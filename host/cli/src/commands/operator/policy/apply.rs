@@ -25,7 +25,7 @@ use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
 
 use self::compare::{FilePolicy, SlotPlan, SlotState, compare};
-use self::preview::{plan_json, plan_text, preview, remarks_text};
+use self::preview::{plan_json, plan_text, preview, remarks_text, splits_text};
 use super::activate::{ActivationOptions, confirm_verdict};
 use super::approve::{approve_command, signers_text};
 use super::readiness::wait_until_active;
@@ -107,21 +107,24 @@ impl Apply {
         Err(Failure::new(message, hint).at(self.file.display().to_string()))
     }
 
-    /// The number of cases, which have all passed. `None` unless the policy is a project with cases.
+    /// The number of cases, which have all passed. `None` unless the policy is a project.
     fn run_cases(&self, policy: &FilePolicy) -> Result<Option<usize>, Failure> {
         let Some(project) = policy.project() else { return Ok(None) };
         let engine = create_engine()?;
         let report = run_project_cases(&engine, project, policy.slot, &policy.component, self.connection.output)?;
-        report.map(|report| report.require_passed().map(|()| report.total())).transpose()
+        let Some(report) = report else { return Ok(Some(0)) };
+        report.require_passed()?;
+        Ok(Some(report.total()))
     }
 
     async fn apply(&self, api: &ApiClient, mut plans: Vec<SlotPlan>) -> Result<(), Failure> {
         for plan in plans.iter_mut().filter(|plan| plan.state == SlotState::Differs) {
-            plan.preview = Some(Box::pin(preview(api, &plan.policy, self.publicity)).await?);
+            plan.preview = Some(Box::pin(preview(api, &self.file, &plan.policy, self.publicity)).await?);
         }
 
         let output = self.connection.output;
-        let text = slots_text(&plans) + &plans.iter().map(remarks_text).collect::<String>();
+        let splits = splits_text(&plans);
+        let text = slots_text(&plans) + &plans.iter().map(remarks_text).collect::<String>() + &splits;
         if self.dry_run || plans.iter().all(|plan| plan.state != SlotState::Differs) {
             if !self.dry_run {
                 finish_earlier_run(api, &plans).await?;
@@ -138,7 +141,11 @@ impl Apply {
 
         self.confirm.preview(output, &text)?;
         let has_concerns = plans.iter().any(|plan| shown_verdict(plan).needs_confirmation());
-        self.confirm.ask(if has_concerns { "Apply the file despite the warning?" } else { "Apply the file?" })?;
+        self.confirm.ask(match (splits.is_empty(), has_concerns) {
+            (false, _) => "This splits a joint change. Apply the file despite the warning?",
+            (true, true) => "Apply the file despite the warning?",
+            (true, false) => "Apply the file?",
+        })?;
 
         let (staged, staging_time) = Box::pin(self.stage(api, &changes)).await?;
         require_approvals(&staged)?;

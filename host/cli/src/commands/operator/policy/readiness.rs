@@ -106,7 +106,7 @@ impl<'a> Progress<'a> {
             } else {
                 format!("{} supers and validators", self.nodes.len())
             };
-            note(&format!("ready on {} of {all}", self.names(Readiness::Ready).len()));
+            note(&format!("the {} policy is ready on {} of {all}", self.slot, self.names(Readiness::Ready).len()));
         }
         Ok(())
     }

@@ -63,6 +63,15 @@ pub enum Label {
     Revision,
 }
 
+/// A scheduled change of a slot, which the file's policy would replace.
+pub struct ReplacedChange {
+    pub round: u64,
+    /// Whether the file has the active policy, so that nothing else is scheduled instead.
+    pub is_cancelled: bool,
+    /// All slots that are to change in that round.
+    pub slots: Vec<Slot>,
+}
+
 /// What the command knows about a slot that the file names.
 pub struct SlotPlan {
     /// If the slot is to change, its component is the one to activate, which may be an earlier build.
@@ -74,7 +83,8 @@ pub struct SlotPlan {
     pub label: Option<Label>,
     /// The fault for which the cluster has replaced this policy.
     replaced_after: Option<FailureView>,
-    /// `None` until the cases have run, and for a policy without cases.
+    pub replaced_change: Option<ReplacedChange>,
+    /// `None` until the cases have run, and unless the policy is a project.
     pub passed_cases: Option<usize>,
     /// `None` until the super has tried the policy, and unless the slot differs.
     pub preview: Option<Preview>,
@@ -143,6 +153,13 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
     let mut replaced = row.failures.iter().filter(|failure| failure.replaced && is_match(&failure.digest));
     let replaced_after = if state == SlotState::Differs { replaced.next_back().cloned() } else { None };
 
+    let replaced_round = round_of_change(cluster, policy.slot).filter(|_| state == SlotState::Differs);
+    let replaced_change = replaced_round.map(|round| ReplacedChange {
+        round,
+        is_cancelled: active.is_some(),
+        slots: Slot::ALL.into_iter().filter(|slot| round_of_change(cluster, *slot) == Some(round)).collect(),
+    });
+
     let label = chosen.and_then(|found| found.label);
     if let Some(found) = chosen
         && label.is_some()
@@ -151,7 +168,14 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         policy.component = download_component(api, &found.stored.component).await?;
     }
     let digest = chosen.map_or(own_digest, |found| found.stored.digest.clone());
-    Ok(SlotPlan { policy, state, digest, label, replaced_after, passed_cases: None, preview: None })
+    Ok(SlotPlan { policy, state, digest, label, replaced_after, replaced_change, passed_cases: None, preview: None })
+}
+
+/// The round from which the slot has another policy than the active one.
+fn round_of_change(cluster: &PoliciesView, slot: Slot) -> Option<u64> {
+    let row = cluster.slots.get(slot);
+    let next = row.scheduled.as_ref()?;
+    (next.digest.as_ref() != row.active.as_ref().map(|active| &active.digest)).then_some(next.round)
 }
 
 async fn shared_label(api: &ApiClient, policy: &FilePolicy, stored: &PolicyView) -> Result<Option<Label>, Failure> {

@@ -1,17 +1,21 @@
 //! Tries a changed policy without staging it, and describes each slot in a line.
 
+use std::path::Path;
+
+use api::problem::Code;
 use api::view::{DryRunView, ShadowView, to_json};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::publicity::PublicityOptions;
 use commands::text::{field, pluralize, sentences, short};
+use config::{Component, builtin};
 use kernel::policies::interface::Slot;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::compare::{FilePolicy, Label, SlotPlan, SlotState};
 use crate::commands::author::backtest::{DryRun, PeriodOptions, no_rounds};
-use crate::commands::operator::change::diff_texts;
+use crate::commands::operator::change::{diff_texts, removed_keys_text};
 use crate::commands::operator::policy::approve::signers_text;
 use crate::commands::operator::policy::stage::dry_run_here;
 use crate::commands::operator::policy::upload;
@@ -33,16 +37,37 @@ struct RecordCounts {
     newly_refused: u64,
 }
 
-pub async fn preview(api: &ApiClient, policy: &FilePolicy, publicity: PublicityOptions) -> Result<Preview, Failure> {
+/// `file` is the one that names the policy.
+pub async fn preview(
+    api: &ApiClient,
+    file: &Path,
+    policy: &FilePolicy,
+    publicity: PublicityOptions,
+) -> Result<Preview, Failure> {
     let FilePolicy { slot, source, component } = policy;
     let query = if Slot::OF_ROUNDS.contains(slot) { "dry_run" } else { "preview" };
     let route = format!("/v1/policies/{slot}?{query}=true");
     let sent = Box::pin(upload::send(api, &route, component, &source.config, publicity)).await;
-    let answer =
-        sent.map_err(|failure| Failure { message: format!("[policy.{slot}]: {}", failure.message), ..failure })?;
+    let answer = sent.map_err(|failure| in_section(failure, file, policy))?;
 
     let records = if *slot == Slot::Signing { try_on_records(api, policy).await? } else { None };
     Ok(Preview { view: decode(&answer)?, records })
+}
+
+/// A refusal of the policy points to its section. Any other failure keeps its route.
+fn in_section(mut failure: Failure, file: &Path, policy: &FilePolicy) -> Failure {
+    let slot = policy.slot;
+    if !failure.has_code(Code::NotAdmitted) && !failure.has_code(Code::BadForm) {
+        return Failure { message: format!("[policy.{slot}]: {}", failure.message), ..failure };
+    }
+
+    let component = &policy.source.component;
+    failure.message = format!("{component}: {}", failure.message);
+    if builtin::for_slot(slot).is_some_and(|default| *component == Component::Builtin(default.name.into())) {
+        let cure = failure.hint.take().map(|hint| format!("{}. ", hint.trim_end_matches('.'))).unwrap_or_default();
+        failure.hint = Some(format!("{cure}A section without `component` means {component}"));
+    }
+    failure.at(format!("{}, [policy.{slot}]", file.display()))
 }
 
 async fn try_on_records(api: &ApiClient, policy: &FilePolicy) -> Result<Option<RecordCounts>, Failure> {
@@ -61,15 +86,17 @@ async fn try_on_records(api: &ApiClient, policy: &FilePolicy) -> Result<Option<R
 pub fn plan_text(plan: &SlotPlan) -> String {
     let mut parts = Vec::new();
     if plan.policy.project().is_some() {
-        let cases = plan.passed_cases.map(|count| format!(", {}", pluralize(&count, "case passes", "cases pass")));
-        parts.push(format!("built{}", cases.unwrap_or_default()));
+        parts.push(build_text(plan.passed_cases));
     }
 
     match (plan.state, &plan.preview) {
         (SlotState::Unchanged, _) => parts.push("unchanged".into()),
         (SlotState::Scheduled(round), _) => parts.push(format!("already scheduled for round {round}")),
         (SlotState::Differs, None) => parts.push("differs".into()),
-        (SlotState::Differs, Some(preview)) => parts.extend(preview_parts(plan.policy.slot, preview)),
+        (SlotState::Differs, Some(preview)) => match plan.replaced_change.as_ref().filter(|it| it.is_cancelled) {
+            Some(change) => parts.push(format!("cancels the change scheduled for round {}", change.round)),
+            None => parts.extend(preview_parts(plan.policy.slot, preview)),
+        },
     }
 
     let stored = short(&plan.digest);
@@ -80,8 +107,17 @@ pub fn plan_text(plan: &SlotPlan) -> String {
     parts.join("; ")
 }
 
+fn build_text(passed_cases: Option<usize>) -> String {
+    match passed_cases {
+        None => "built".into(),
+        Some(0) => "built, no cases".into(),
+        Some(count) => format!("built, {}", pluralize(&count, "case passes", "cases pass")),
+    }
+}
+
 fn preview_parts(slot: Slot, Preview { view, records }: &Preview) -> Vec<String> {
     let mut parts = diff_texts(&view.diff);
+    parts.extend(removed_keys_text(&view.diff));
     if parts.is_empty() {
         parts.push("no value differs from the active policy".into());
     }
@@ -147,6 +183,25 @@ pub fn remarks_text(plan: &SlotPlan) -> String {
     notes.chain(warnings).map(|line| sentences(&line)).collect()
 }
 
+/// A warning for each slot that would leave a change of several slots, while others keep its round.
+pub fn splits_text(plans: &[SlotPlan]) -> String {
+    let changing: Vec<Slot> =
+        plans.iter().filter(|plan| plan.state == SlotState::Differs).map(|plan| plan.policy.slot).collect();
+
+    let mut text = String::new();
+    for plan in plans {
+        let Some(change) = &plan.replaced_change else { continue };
+        let kept: Vec<&str> =
+            change.slots.iter().filter(|slot| !changing.contains(slot)).map(|slot| slot.name()).collect();
+        if !kept.is_empty() {
+            let (slot, round, kept) = (plan.policy.slot, change.round, kept.join(" and "));
+            let line = format!("warning: {slot}: {kept} would still change in round {round}, but without {slot}");
+            text.push_str(&sentences(&line));
+        }
+    }
+    text
+}
+
 pub fn plan_json(plan: &SlotPlan) -> Value {
     let (state, round) = match plan.state {
         SlotState::Unchanged => ("unchanged", None),
@@ -170,6 +225,11 @@ pub fn plan_json(plan: &SlotPlan) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_line_of_a_project_says_that_it_has_no_cases() {
+        assert_eq!([None, Some(0), Some(2)].map(build_text), ["built", "built, no cases", "built, 2 cases pass"]);
+    }
 
     #[test]
     fn the_line_of_a_signing_policy_counts_the_verdicts_that_change() {
