@@ -12,7 +12,7 @@ use kernel::base::random::Random;
 use kernel::policies::calls::Inputs;
 use kernel::policies::columns::Extra;
 use kernel::policies::interface::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
-use kernel::readings::{BOUND, MISSING};
+use kernel::readings::{BOUND, MISSING, ONE};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
 use kernel::{Digest, Settings, Standing};
 
@@ -42,8 +42,10 @@ const RETURN_ROUNDS: u64 = 16;
 const SHORT_OUTAGE_ROUNDS: u64 = 3;
 /// The readings that are most likely to break a policy. Any follower can send them.
 const EXTREME_READINGS: [i64; 6] = [MISSING, BOUND, -BOUND, 0, 1, -1];
-/// Most rounds in which the members have different ones of these.
-const MIXED_ROUNDS: usize = 58;
+/// Rounds of a run in which such readings stay the same. A policy may need one round before its pay day.
+const STEADY_ROUNDS: u64 = 2;
+/// Most rounds in which the members have random ones of these readings.
+const MIXED_ROUNDS: u64 = 48;
 
 /// A policy, and the cluster in which it would run.
 pub struct SyntheticRehearsal<'a> {
@@ -173,23 +175,42 @@ impl SyntheticRehearsal<'_> {
         None
     }
 
-    /// All members first have the same extreme reading, which finds sums that overflow. Then each has a random one.
+    /// The same extreme reading for all members finds sums that overflow. One follower alone can cause a single outlier,
+    /// which the random readings of a large cluster never have.
     fn run_readings(&self, deadline: Instant, tried: &mut u64) -> Option<RehearsalFault> {
         self.policy.description().readings().next()?;
+
+        let shared = EXTREME_READINGS.map(|reading| (reading, reading));
+        for (first, others) in shared.into_iter().chain([(BOUND, ONE), (-BOUND, ONE)]) {
+            let fault = self.run_with_readings(STEADY_ROUNDS, None, tried, |at| if at == 0 { first } else { others });
+            if fault.is_some() {
+                return fault;
+            }
+        }
+
+        let mut random = Random::new(1);
+        self.run_with_readings(MIXED_ROUNDS, Some(deadline), tried, |_| draw_reading(&mut random))
+    }
+
+    /// Runs rounds that end on a pay day. `reading` gives a value for the member at a position.
+    fn run_with_readings(
+        &self,
+        rounds: u64,
+        deadline: Option<Instant>,
+        tried: &mut u64,
+        mut reading: impl FnMut(usize) -> i64,
+    ) -> Option<RehearsalFault> {
         let classes = if self.classes.is_empty() { &[0; FEW_MEMBERS][..] } else { self.classes };
         let interval_ms = self.settings.interval_ms;
         let mut inputs = self.inputs(classes, |_| false);
-        let mut random = Random::new(1);
 
-        let mixed = std::iter::repeat_n(None, MIXED_ROUNDS).take_while(|_| Instant::now() < deadline);
-        for (round, shared) in (1..).zip(EXTREME_READINGS.map(Some).into_iter().chain(mixed)) {
-            inputs.round.number = PAY_DAY_ROUND + round;
-            inputs.round.now_ms = PAY_DAY_MS.saturating_add(round * interval_ms);
+        for round in (1..=rounds).take_while(|_| deadline.is_none_or(|deadline| Instant::now() < deadline)) {
+            let remaining = rounds - round;
+            inputs.round.number = PAY_DAY_ROUND - remaining;
+            inputs.round.now_ms = PAY_DAY_MS.saturating_sub(remaining * interval_ms);
             for column in &mut inputs.members.extra {
                 match Extra::parse(&column.name) {
-                    Some(Extra::Reading(_)) => {
-                        column.values.fill_with(|| shared.unwrap_or_else(|| draw_reading(&mut random)))
-                    }
+                    Some(Extra::Reading(_)) => column.values = (0..classes.len()).map(&mut reading).collect(),
                     // Policies compare the readings of members that have the same label.
                     Some(Extra::Label(_)) => column.values.fill(1),
                     Some(_) | None => {}
@@ -424,7 +445,7 @@ mod tests {
         assert!(warning.contains("one stays down, the policy failed after 5 rounds"), "{warning}");
     }
 
-    /// Fails if a function finds fault with the column of its reading.
+    /// Fails on a pay day if a function finds fault with the column of its reading.
     struct Fragile(Description, fn(&[i64]) -> bool);
 
     impl Policy for Fragile {
@@ -433,7 +454,7 @@ mod tests {
         }
 
         fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-            if (self.1)(&call.members.extra[0].values) {
+            if call.round.now_ms == PAY_DAY_MS && (self.1)(&call.members.extra[0].values) {
                 return Evaluation::native(Err(Fault::new(FaultKind::Trap, "a mistake")));
             }
             let count = call.members.len();
@@ -461,9 +482,10 @@ mod tests {
         };
 
         assert_eq!(warning(|_| false), None);
-        let mistakes: [fn(&[i64]) -> bool; 4] = [
+        let mistakes: [fn(&[i64]) -> bool; 5] = [
             |values| values.iter().all(|value| *value == MISSING),
             |values| values.contains(&0),
+            |values| values.iter().filter(|value| **value == BOUND).count() == 1,
             |values| values.iter().try_fold(0_i64, |sum, value| sum.checked_add(*value.max(&0))).is_none(),
             |values| values.contains(&BOUND) && values.contains(&-BOUND),
         ];
