@@ -435,9 +435,10 @@ impl Report {
         column.get(at).copied().filter(|_| self.is_visible(at)).unwrap_or(MISSING)
     }
 
-    /// The `data` and the readings of the member at a position; `None` if no super got a pong.
+    /// The `data` and the readings of the member at a position; `None` if the merge has used no pong.
     pub fn reported(&self, at: usize) -> Option<Reported> {
-        if self.rtt_us(at) == 0 {
+        // A member that misses its second ping has a round trip, but its pong does not count.
+        if *self.answered.get(at)? == 0 || self.rtt_us(at) == 0 {
             return None;
         }
         Some(Reported { data: *self.data.get(at)?, readings: self.readings.of_member(at) })

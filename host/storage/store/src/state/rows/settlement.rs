@@ -30,7 +30,7 @@ pub struct Measurements {
     pub rtt_us: Option<u32>,
     /// The merged result of its checks; `None` if it was not checked.
     pub check: Option<CheckResult>,
-    /// The `data` and the readings of its pong; `None` if no super got one.
+    /// The `data` and the readings of its pong; `None` if no pong has counted.
     pub reported: Option<Reported>,
 }
 
@@ -220,7 +220,8 @@ impl Opened {
     fn fields(&mut self) -> Vec<Field<'_>> {
         let Settle { report, ban, reward, .. } = &mut self.settle;
         let mut fields = Fields(Vec::new(), Queue::Current);
-        fields.add_others([&mut report.presence, &mut report.facts, &mut report.pinged, &mut report.answered]);
+        fields.add_others([&mut report.presence, &mut report.facts, &mut report.pinged]);
+        fields.add_verdicts([&mut report.answered]);
         fields.add_others([&mut report.return_requests]);
         fields.add(Kind::Data, 0, &mut report.data);
         fields.add_readings(0, &mut report.readings, self.units.as_ref());
@@ -281,7 +282,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    fn add_verdicts(&mut self, columns: [&'a mut dyn Column; 2]) {
+    fn add_verdicts<const N: usize>(&mut self, columns: [&'a mut dyn Column; N]) {
         let queue = self.1;
         let is_measurement = matches!(queue, Queue::Current);
         self.0.extend(columns.map(|column| Field { kind: Kind::Other, seat: 0, queue, is_measurement, column }));

@@ -125,6 +125,7 @@ fn one_member_has_the_measurements_of_the_whole_report() {
         let mut settle = settlement(members, changes);
         let draw = &mut Draw::new(5);
         settle.report.data = (0..members as u64).collect();
+        settle.report.answered = (0..members).map(|at| u8::from(at % 4 != 1)).collect();
         add_readings(&mut settle, |at| if at % 7 == 0 { MISSING } else { at as i64 * 100_000 - 3_500_000 }, |_| 0);
         for (_, checks) in &mut settle.report.checks.as_mut().unwrap().seats {
             checks.values.fill_with(|| draw.below(20) as i64 - 10);
@@ -136,6 +137,11 @@ fn one_member_has_the_measurements_of_the_whole_report() {
             assert_eq!(unpack_measurements(0, &row, at).unwrap(), Some(Measurements::of(&settle.report, at)), "{at}");
         }
         assert!(unpack_measurements(0, &row, members).is_err());
+
+        if changes == 0 && members > 1 {
+            let [answered, missed] = [0, 1].map(|at| unpack_measurements(0, &row, at).unwrap().unwrap());
+            assert!(answered.reported.is_some() && missed.rtt_us.is_some() && missed.reported.is_none());
+        }
     }
 }
 
