@@ -17,6 +17,7 @@ use crate::base::format::format_duration;
 use crate::members::warning::{Warning, WarningCause};
 use crate::members::{Member, QueueState};
 use crate::policies::interface::{Policy, Slot};
+use crate::readings::ReadingColumns;
 use crate::replay::simulation::{NextRound, Rules, SortedLookup, record};
 use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{Digest, NodeId, RoundRecord, Standing, State};
@@ -140,6 +141,8 @@ pub struct Projection {
     state: State,
     /// The members that stay away and are still in the queue, with their worst standing so far.
     away: BTreeMap<NodeId, Standing>,
+    /// The readings of the last round, and the sorted keys of their members.
+    readings: (ReadingColumns, Vec<NodeId>),
 }
 
 impl Projection {
@@ -151,7 +154,17 @@ impl Projection {
         if away.is_empty() {
             return None;
         }
-        Some(Self { policy, state: state.copy_for(Slot::Ban), away })
+        Some(Self { policy, state: state.copy_for(Slot::Ban), away, readings: (ReadingColumns::default(), Vec::new()) })
+    }
+
+    /// Whether the policy requests a reading. The state has none, so the caller must [add them](Self::repeat_readings).
+    pub fn needs_readings(&self) -> bool {
+        self.state.policies.get(&self.policy).is_some_and(|row| row.description.readings().next().is_some())
+    }
+
+    /// Lets the members that stay up repeat these readings. `order` has the sorted keys of the columns' members.
+    pub fn repeat_readings(&mut self, readings: ReadingColumns, order: Vec<NodeId>) {
+        self.readings = (readings, order);
     }
 
     /// Settles rounds until all members that stay away are banned, at most [`OUTLOOK_ROUNDS`]. Stops early at a fault,
@@ -249,6 +262,12 @@ impl Projection {
                 report.return_requests.set(at);
             }
         }
+
+        let (readings, order) = &self.readings;
+        report.readings = readings.select(state.queue.len(), |at| {
+            let node = state.queue.get(at).filter(|_| report.presence(at) == Presence::Up)?;
+            order.binary_search(node).ok()
+        });
 
         for row in &meta.seats {
             let pings = round_trips.iter().zip(&report.answered);

@@ -13,12 +13,13 @@ use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
 use kernel::{NodeId, RoundId, State};
 use policy::Purpose;
 use rest::bus::Events;
-use store::Store;
+use store::{Store, StoreError};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
+use crate::round_keys::RoundKeys;
 
 /// The warnings of a round may take its interval divided by this. A slow policy is then run over fewer rounds.
 const TIME_DIVISOR: u64 = 10;
@@ -58,9 +59,10 @@ impl EarlyWarnings {
 }
 
 /// Runs the active ban policy forward, for about `time_ms`, for the members that `stays_away` selects. The result is
-/// empty if the policy is not compiled here. Blocks the thread.
+/// empty if the policy is not compiled here, or needs readings that history lacks. Blocks the thread.
 fn look_ahead(
     group: &Group,
+    store: &Store,
     policies: &PolicyManager,
     time_ms: u64,
     stays_away: impl Fn(&State, &NodeId, &Member) -> bool,
@@ -72,14 +74,43 @@ fn look_ahead(
         (state.meta.settled, projection, policy)
     });
 
+    let projection = projection.and_then(|projection| {
+        with_readings(projection, group, store, round).unwrap_or_else(|error| {
+            tracing::warn!(round = round.0, %error, "cannot read the readings of a round for the early warnings");
+            None
+        })
+    });
+
     let end = Instant::now() + Duration::from_millis(time_ms);
     let outlooks = projection.zip(policy).map(|(projection, policy)| projection.run(&policy, || Instant::now() < end));
     EarlyWarnings::new(round, outlooks.unwrap_or_default())
 }
 
+/// Adds the readings of a round, if the policy needs them; `None` if history lacks them. Without them, the policy could
+/// exclude all members, and a guardrail would seem to protect those that are really missing.
+fn with_readings(
+    mut projection: Projection,
+    group: &Group,
+    store: &Store,
+    round: RoundId,
+) -> Result<Option<Projection>, StoreError> {
+    if projection.needs_readings() {
+        let Some((record, settle)) = store.round(round)?.zip(store.settlement(round)?) else { return Ok(None) };
+        let Some(keys) = RoundKeys::read(group, store, &record)? else { return Ok(None) };
+        projection.repeat_readings(settle.report.readings, keys.sorted);
+    }
+    Ok(Some(projection))
+}
+
 /// What happens to one member if it stays away from now on. Blocks the thread for about `time_ms`.
-pub fn outlook_of(group: &Group, policies: &PolicyManager, time_ms: u64, node: &NodeId) -> Option<Outlook> {
-    look_ahead(group, policies, time_ms, |_, other, _| other == node).outlooks.remove(node)
+pub fn outlook_of(
+    group: &Group,
+    store: &Store,
+    policies: &PolicyManager,
+    time_ms: u64,
+    node: &NodeId,
+) -> Option<Outlook> {
+    look_ahead(group, store, policies, time_ms, |_, other, _| other == node).outlooks.remove(node)
 }
 
 /// Publishes the warnings of each round until the node drains.
@@ -111,7 +142,7 @@ pub async fn run(
         let store = Arc::clone(&store);
         let step = move || {
             let time_ms = (group.read(|state| state.meta.settings.interval_ms) / TIME_DIVISOR).min(MAX_TIME_MS);
-            let warnings = look_ahead(&group, &policies, time_ms, |state, _, member| state.is_missing(member));
+            let warnings = look_ahead(&group, &store, &policies, time_ms, |state, _, member| state.is_missing(member));
 
             let record = store.round(warnings.round).unwrap_or_else(|error| {
                 tracing::warn!(round = warnings.round.0, %error, "cannot read a round for the warnings about pay");

@@ -169,3 +169,25 @@ fn nothing_is_foreseen_for_rounds_that_will_be_suspect() {
     let outlook = &Projection::gather(&world.state, |_, _| true).unwrap().run(&policy, || true)[&node("A")];
     assert_eq!(outlook, &Outlook { ends_suspect: true, ..Outlook::default() });
 }
+
+#[test]
+fn members_that_stay_up_repeat_their_readings() {
+    use crate::readings::{MISSING, ReadingColumn};
+
+    let (mut world, _) = cluster(5, 1);
+    let away = *world.state.queue.first().unwrap();
+    let gather = |state: &State| Projection::gather(state, |other, _| *other == away).unwrap();
+    assert!(!gather(&world.state).needs_readings());
+
+    let (policy, row) = world.state.active(Slot::Ban).unwrap();
+    let mut row = row.clone();
+    row.description.extra = vec!["reading.temp".into()];
+    world.state.policies.insert(policy, row);
+    let mut projection = gather(&world.state);
+    assert!(projection.needs_readings());
+
+    // The third member was not in the last round.
+    let readings = ReadingColumns(vec![ReadingColumn { name: "temp".into(), values: vec![1, 2] }]);
+    projection.repeat_readings(readings, world.state.queue.iter().copied().take(2).collect());
+    assert_eq!(projection.next_report().readings.column("temp").unwrap(), [MISSING, 2, MISSING]);
+}
