@@ -320,7 +320,9 @@ impl RebuiltCall<'_> {
         let round = &self.inputs.round;
         let members = &self.inputs.members;
         let tariff = if self.inputs.slot == Slot::Reward { self.tariff() } else { None };
-        let settings = self.inputs.settings.entries().into_iter();
+        // No call depends on the names of readings, and a client that reproduces the call refuses a key that it lacks.
+        let settings =
+            self.inputs.settings.entries().into_iter().filter(|(key, _)| *key != kernel::Settings::READING_NAMES);
         let memory_after = self.memory_after();
 
         InputsView {
