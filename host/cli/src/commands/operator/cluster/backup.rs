@@ -26,7 +26,7 @@ use serde_json::json;
 use supernode::restore::open_backup;
 use tokio::time::timeout;
 
-use self::folder::{BackupFolder, lacks_records};
+use self::folder::{BackupFolder, may_replace};
 use self::records::SavedRecords;
 use super::restore::restore_failure;
 
@@ -41,7 +41,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// The super fetches the records from the validators. With --keep, all backups share the folder `records`, and each run
 /// copies only the new ones. If records cannot be fetched, or would take the disk's reserve, the command saves the rest,
-/// names the gap, and fails. Such a backup replaces only a previous one with a gap; with --force, it goes to FILE.incomplete.
+/// names the gap, and fails. Such a backup replaces only a previous one with a gap, and costs no saved record.
+/// With --force, it otherwise goes to FILE.incomplete.
 ///
 /// The cluster records the time for `pingward doctor` and the metrics, except after a gap, and with `--read local`, whose
 /// state may be old.
@@ -105,7 +106,7 @@ impl Backup {
         let bytes = writer.bytes();
         let has_gap = !records.gap.is_empty();
         match destination.file() {
-            Some(older) if has_gap && older.exists() && !lacks_records(older) => {
+            Some(older) if has_gap && older.exists() && !may_replace(older, &records.gap) => {
                 file = older.with_added_extension("incomplete");
                 writer.commit_as(&file)?;
             }

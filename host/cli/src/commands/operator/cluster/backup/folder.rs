@@ -75,7 +75,7 @@ impl BackupFolder {
     pub(super) fn rotate(&mut self, has_gap: bool, is_own: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, Failure> {
         let (own, foreign): (Vec<_>, Vec<_>) =
             self.earlier.iter().map(|(_, file)| file.clone()).partition(|file| is_own(file));
-        let gaps: Vec<bool> = own.iter().map(|file| lacks_records(file)).collect();
+        let gaps: Vec<bool> = own.iter().map(|file| !summary_of(file).gap.is_empty()).collect();
 
         for file in replaced(&gaps, has_gap, self.keep).into_iter().filter_map(|position| own.get(position)) {
             delete(file)?;
@@ -98,9 +98,10 @@ impl BackupFolder {
     }
 }
 
-/// Whether a file is a backup with a gap.
-pub(super) fn lacks_records(file: &Path) -> bool {
-    !summary_of(file).gap.is_empty()
+/// Whether a backup with this gap may replace a single file. That file may have the last copy of the missing records.
+pub(super) fn may_replace(file: &Path, gap: &RecordSet) -> bool {
+    let older = summary_of(file);
+    !older.gap.is_empty() && older.stored.intersection(gap).is_empty()
 }
 
 /// A file without a readable summary has no gap, and gives nothing up. Neither answer causes a deletion.
@@ -155,6 +156,21 @@ mod tests {
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);
+    }
+
+    #[test]
+    fn a_gap_replaces_no_file_that_is_complete_or_has_the_missing_records() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("lab.backup");
+        let records = |first: u64, last: u64| RecordSet::of(kernel::Genesis([1; 16]), first..=last);
+
+        let complete = Summary { stored: records(2, 8), ..Summary::default() };
+        fs::write(&file, complete.to_bytes()).unwrap();
+        assert!(!may_replace(&file, &records(9, 9)));
+
+        fs::write(&file, Summary { gap: records(1, 1), ..complete }.to_bytes()).unwrap();
+        assert!(may_replace(&file, &records(1, 1)));
+        assert!(!may_replace(&file, &records(1, 9)));
     }
 
     #[test]
