@@ -46,6 +46,9 @@ pub struct CopiesView {
     pub lost: u64,
     /// The lost records.
     pub lost_ranges: Vec<RecordRange>,
+    /// The records that have no copy on purpose, by the validators' latest reports. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub given_up_ranges: Vec<RecordRange>,
 }
 
 /// Why a batch is not sealed yet.

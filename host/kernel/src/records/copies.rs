@@ -244,7 +244,7 @@ impl Copies {
     }
 
     /// The records that have no copy on purpose.
-    fn excused(&self) -> RecordSet {
+    pub fn excused(&self) -> RecordSet {
         self.unwanted().union(&self.given_up).without(&self.stored())
     }
 }

@@ -43,7 +43,7 @@ pub struct Summary {
     /// The records in the frames of this section.
     #[n(0)]
     pub stored: RecordSet,
-    /// The records that the backup's state lists as given up; empty in a pack.
+    /// The records that were given up in the backup's state, or before the run could copy them; empty in a pack.
     #[n(1)]
     pub given_up: RecordSet,
     /// The records that the run could not save; empty in a pack.
@@ -76,6 +76,11 @@ impl Summary {
         file.read_exact_at(&mut body, end - len)?;
         Ok(if Digest::of(&body).0 == digest { minicbor::decode(&body).ok() } else { None })
     }
+}
+
+/// The records that a backup should have, out of those that its state `listed`.
+pub fn due_records(backup: &Path, listed: RecordSet) -> io::Result<RecordSet> {
+    Ok(listed.without(&Summary::read(backup)?.unwrap_or_default().given_up))
 }
 
 /// A backup or a pack. It is opened for each use, because a folder can have more packs than a process may open.

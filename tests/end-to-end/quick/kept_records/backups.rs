@@ -164,3 +164,24 @@ fn a_gap_is_loud_and_costs_no_older_backup() {
     let notes = String::from_utf8(output.stderr).unwrap();
     assert!(output.status.success() && notes.contains("the backup lacks 1 sealed record"), "{notes}");
 }
+
+#[test]
+fn records_that_a_limit_has_just_deleted_are_no_gap() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let (validator, _process) = start_validator(folder.path(), "small", &site, "[records]\nkeep_bytes = 1\n");
+
+    // The leader logs the first deletion at once, and the second one a minute later.
+    seal_record(&validator, "a");
+    seal_record(&validator, "b");
+    until("the logged deletion", || {
+        let (keys, _) = Directory::open(site.run_ok(&words("validators keys")).as_bytes()).unwrap();
+        (!keys.validators.given_up.is_empty()).then_some(())
+    });
+    seal_record(&validator, "c");
+    wait_for(&site, "/v1/validators", "/copies/given_up_ranges/0/last", &json!(2));
+
+    assert_eq!(back_up(&site, "lab.backup")["records"], json!({ "saved": 1, "copied": 1, "lacking": 0 }));
+    let imported = validator.run_ok(&words("record import ../super-1/lab.backup"));
+    assert_eq!(imported, "imported 0 records; the node had 1 already\n");
+}

@@ -10,7 +10,7 @@ use kernel::records::record_set::RecordSet;
 use kernel::{Genesis, LogIndex};
 use serde_json::{Value, json};
 use store::Backup;
-use store::backup_records::RecordFile;
+use store::backup_records::{RecordFile, due_records};
 
 use super::tally::{Omission, Tally};
 use super::upload::Upload;
@@ -63,8 +63,8 @@ pub(super) async fn import(
 /// The records that the backup should have, and the files to search for them.
 fn open(path: &Path) -> io::Result<(RecordSet, Vec<RecordFile>)> {
     let backup = Backup::read(File::open(path)?).map_err(io::Error::other)?;
-    let due = backup.record_state().map_err(io::Error::other)?.records_to_back_up();
-    Ok((due, RecordFile::all_of(path, backup.len())?))
+    let listed = backup.record_state().map_err(io::Error::other)?.records_to_back_up();
+    Ok((due_records(path, listed)?, RecordFile::all_of(path, backup.len())?))
 }
 
 fn unreadable(error: &io::Error) -> Failure {

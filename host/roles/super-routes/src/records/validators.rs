@@ -106,6 +106,7 @@ fn copies_view(copies: &Copies) -> CopiesView {
         scarce: copies.scarce().len(),
         lost: lost.len(),
         lost_ranges: RecordRange::all_of(&lost),
+        given_up_ranges: RecordRange::all_of(&copies.excused()),
     }
 }
 

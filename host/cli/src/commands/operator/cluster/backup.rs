@@ -121,7 +121,7 @@ impl Backup {
 
         let location = file.display().to_string();
         let applied = backup.as_ref().and_then(|backup| backup.applied()).map(|applied| applied.index);
-        let due = state.records_to_back_up().len();
+        let due = state.records_to_back_up().without(&records.given_up).len();
         let summary = json!({
             "file": location, "bytes": bytes, "cluster": cluster, "applied": applied,
             "release": backup.as_ref().map(|backup| backup.release()),

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use api::directory::Directory;
-use api::view::{RecordRange, to_json};
+use api::view::{RecordRange, ValidatorsView, to_json};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::files::{Writer, write_failure};
@@ -29,6 +29,8 @@ pub(super) struct SavedRecords {
     /// How many of them this run has copied.
     pub copied: u64,
     pub gap: RecordSet,
+    /// The records that its state still lists, but that were given up before the run could copy them.
+    pub given_up: RecordSet,
     /// Sentences that explain the gap.
     causes: Vec<String>,
 }
@@ -79,16 +81,35 @@ pub(super) async fn save(
         }
     }
 
-    let Copies { before, after, causes } = copies;
-    let gap = due.clone().without(&after);
+    let Copies { before, after, mut causes } = copies;
+    let missing = due.clone().without(&after);
+    let given_up = given_up_since(api, &missing).await.unwrap_or_else(|failure| {
+        causes.push(format!("the super cannot say whether they are given up: {}", failure.message));
+        RecordSet::default()
+    });
+    let gap = missing.clone().without(&given_up);
+
     let stored = if folder.is_some() { RecordSet::default() } else { after };
-    writer.write(&Summary { stored, given_up: state.given_up_records(), gap: gap.clone() }.to_bytes())?;
+    let summary = Summary { stored, given_up: state.given_up_records().union(&given_up), gap: gap.clone() };
+    writer.write(&summary.to_bytes())?;
     if let Some(draft) = writer.draft() {
         RecordFile { path: draft.into(), start }.verify().map_err(|error| write_failure(draft, &error))?;
     }
 
-    let saved = due.without(&gap);
-    Ok(SavedRecords { copied: saved.clone().without(&before).len(), saved, gap, causes })
+    let saved = due.without(&missing);
+    Ok(SavedRecords { copied: saved.clone().without(&before).len(), saved, gap, given_up, causes })
+}
+
+/// The missing records that are no gap. Validators at their limits delete old records all the time, and the state lists
+/// those up to a minute later.
+async fn given_up_since(api: &ApiClient, missing: &RecordSet) -> Result<RecordSet, Failure> {
+    if missing.is_empty() {
+        return Ok(RecordSet::default());
+    }
+
+    let validators: ValidatorsView = api.read("/v1/validators").await?;
+    let ranges = validators.copies.map(|copies| copies.given_up_ranges).unwrap_or_default();
+    Ok(RecordRange::to_set(&ranges).intersection(missing))
 }
 
 /// The records that the destination has before and after a run.

@@ -8,7 +8,7 @@ use commands::records::saved::ranges::sequences_text;
 use commands::text::{note, pluralize};
 use kernel::records::record_set::RecordSet;
 use serde_json::{Value, json};
-use store::backup_records::RecordFile;
+use store::backup_records::{RecordFile, due_records};
 
 /// The sealed records that the state of a backup lists.
 pub(super) struct BackupRecords {
@@ -20,10 +20,10 @@ pub(super) struct BackupRecords {
 
 impl BackupRecords {
     /// Warns of the records that the files lack. The cluster is restored already, so nothing here is an error.
-    pub(super) fn find(backup: &Path, snapshot_bytes: u64, due: &RecordSet) -> Self {
-        let stored = stored(backup, snapshot_bytes).unwrap_or_else(|error| {
+    pub(super) fn find(backup: &Path, snapshot_bytes: u64, listed: &RecordSet) -> Self {
+        let (due, stored) = due_and_stored(backup, snapshot_bytes, listed).unwrap_or_else(|error| {
             note(&format!("warning: the records of the backup cannot be read: {error}"));
-            RecordSet::default()
+            (listed.clone(), RecordSet::default())
         });
 
         let lacking = due.clone().without(&stored);
@@ -33,14 +33,14 @@ impl BackupRecords {
                  put that folder's `records` beside it before `pingward record import`. Otherwise they return only from a \
                  validator, an export or another backup",
                 pluralize(&lacking.len(), "sealed record", "sealed records"),
-                sequences_text(&lacking, due)
+                sequences_text(&lacking, &due)
             ));
         }
 
         // The import runs in a validator's folder.
         let path = std::path::absolute(backup).unwrap_or_else(|_| backup.into());
         let import_command = format!("pingward record import {}", shell_word(&path.display().to_string()));
-        Self { saved: due.clone().without(&lacking), lacking, import_command }
+        Self { saved: due.without(&lacking), lacking, import_command }
     }
 
     pub(super) fn text(&self) -> String {
@@ -60,7 +60,10 @@ impl BackupRecords {
     }
 }
 
-fn stored(backup: &Path, snapshot_bytes: u64) -> io::Result<RecordSet> {
-    let files = RecordFile::all_of(backup, snapshot_bytes)?;
-    files.iter().try_fold(RecordSet::default(), |all, file| Ok(all.union(&file.stored()?)))
+fn due_and_stored(backup: &Path, snapshot_bytes: u64, listed: &RecordSet) -> io::Result<(RecordSet, RecordSet)> {
+    let mut stored = RecordSet::default();
+    for file in RecordFile::all_of(backup, snapshot_bytes)? {
+        stored = stored.union(&file.stored()?);
+    }
+    Ok((due_records(backup, listed.clone())?, stored))
 }
