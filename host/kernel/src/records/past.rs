@@ -9,11 +9,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::slice;
 
 use minicbor::{Decode, Encode};
 
 use super::incarnation_end::IncarnationEnd;
 use super::record_set::RecordSet;
+use super::set_import::KeyConflict;
 use super::set_limits::{SetLimits, lacks_keys};
 use super::validators::Validators;
 use crate::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS, VALIDATOR_SETS};
@@ -71,6 +73,10 @@ impl EarlierSets {
 
     /// Drops what `known` has already, and limits that fit no set.
     fn retain_new(&mut self, known: &Self, level: FeatureLevel) {
+        if level.has(Feature::IncarnationEnds) {
+            self.drop_tenures_of_other_keys(known);
+        }
+
         let no_limits = SetLimits::default();
         let known_limits = known.limits.as_ref().unwrap_or(&no_limits);
         let known_keys: BTreeMap<u64, &[NodeId]> =
@@ -95,6 +101,15 @@ impl EarlierSets {
         // Only a later set proves that one has ended.
         limits.tenures.retain(|version, _| versions.contains(version) && Some(version) != versions.last());
         self.limits.take_if(|limits| *limits == no_limits);
+    }
+
+    /// After a fork, one version can name two sets. The tenure of one would void the real proofs of the other.
+    fn drop_tenures_of_other_keys(&mut self, known: &Self) {
+        let conflicts = KeyConflict::between(slice::from_ref(known), slice::from_ref(&*self));
+        let Some(limits) = &mut self.limits else { return };
+        for conflict in conflicts {
+            limits.tenures.remove(&conflict.set.version);
+        }
     }
 
     /// Adds the result of [`Self::retain_new`].
@@ -206,7 +221,8 @@ impl Validators {
         self.earlier.as_deref().unwrap_or_default()
     }
 
-    /// Reduces `new` to what is unknown here. An unknown incarnation has ended with the last restore at the latest.
+    /// Reduces `new` to what is unknown here. An unknown incarnation gets the end of the last restore, unless its own
+    /// end is a later decision.
     fn retain_new(&self, new: &mut EarlierSets, level: FeatureLevel) {
         if let Some(known) = self.earlier_of(new.genesis) {
             return new.retain_new(known, level);

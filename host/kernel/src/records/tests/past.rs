@@ -48,6 +48,10 @@ fn what_followed_the_backup_is_added_and_replaces_no_known_set() {
     let mut forged = facts.clone();
     forged.sets[0].sets[0].1 = vec![id(&key(9))];
     backup.apply(Command::AddRecordFacts(Box::new(forged))).reply.unwrap();
+    let has_tenure = earlier(&backup)[0].limits.as_ref().is_some_and(|limits| limits.tenures.contains_key(&1));
+    assert!(!has_tenure, "the tenure is that of other keys");
+
+    backup.apply(Command::AddRecordFacts(Box::new(facts.clone()))).reply.unwrap();
     assert_eq!(earlier(&backup), facts.clone().with_end(cluster().genesis, backup.state.validators.restore_end).sets);
     assert_eq!(backup.state.sealed_records(), RecordSet::of(cluster().genesis, 1..=2));
     assert_eq!(backup.state.new_record_facts(facts), None);
