@@ -54,6 +54,9 @@ pub struct Row<'a> {
     pub line: usize,
     /// Whether it has values beyond the header's columns. Its cells may then be in the wrong columns.
     pub has_extra_cells: bool,
+    /// Whether it has values beyond the header's last name. These are notes, or else extra cells that a spreadsheet
+    /// program has hidden by filling the header with empty cells.
+    pub has_unnamed_values: bool,
     /// Whether the text ends within this row, as it does if a download breaks off.
     pub lacks_line_end: bool,
     record: &'a StringRecord,
@@ -118,9 +121,10 @@ impl<R: BufRead> Rows<R> {
 
             // Spreadsheet programs fill all lines with empty cells, and these must not hide a further separator.
             let lines = self.parser.get_ref();
-            let has_extra_cells = self.record.len() > lines.columns && filled > self.named_columns;
+            let has_unnamed_values = filled > self.named_columns;
+            let has_extra_cells = has_unnamed_values && self.record.len() > lines.columns;
             let (line, lacks_line_end) = (lines.first_line, lines.lacks_line_end);
-            return Ok(Some(Row { line, has_extra_cells, lacks_line_end, record: &self.record }));
+            return Ok(Some(Row { line, has_extra_cells, has_unnamed_values, lacks_line_end, record: &self.record }));
         }
         Ok(None)
     }

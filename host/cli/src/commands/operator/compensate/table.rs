@@ -100,6 +100,13 @@ fn read_row(row: &Row<'_>, positions: [usize; 4], columns: usize) -> Result<Opti
         return Err(Problem::new(row.line, format!("expected {columns} columns, found {}; {fix}", cells.len())));
     }
 
+    // Points such as `1,200` move the reason into a further column, whose own empty cell then exceeds the header.
+    let mut further_cells = cells.iter().skip(positions.into_iter().max().unwrap_or_default() + 1);
+    if row.has_unnamed_values || cells.len() > columns && further_cells.any(|cell| !cell.is_empty()) {
+        let message = "the row has more cells than the header has names; put text with a separator in quotes";
+        return Err(Problem::new(row.line, message));
+    }
+
     let [node, points, round, reason] = positions.map(|at| row.cell(at));
     let points = whole_number(points).map_err(|error| Problem::new(row.line, format!("points {error}")))?;
     let round = whole_number(round).map_err(|error| Problem::new(row.line, format!("round {error}")))?;
@@ -137,6 +144,8 @@ mod tests {
     fn lines_that_could_be_misread_are_problems() {
         for (text, problem) in [
             ("a,1,7,x,y", "1 expected 4 columns, found 5; put text"),
+            ("node,points,round,reason,\na,1,200,7,x", "2 the row has more cells than the header has names"),
+            ("node,points,round,reason,ticket\na,1,200,7,x,", "2 the row has more cells than the header has names"),
             ("node,points,round,why\na,1,7,x", "1 the header has no column `reason`"),
             ("node,points,points,round,reason\na,1,2,7,x", "1 the header has the column `points` twice"),
             ("a,1,7,x\nnode,points,round,reason", "1 this line is above the header"),

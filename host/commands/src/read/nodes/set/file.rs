@@ -104,7 +104,7 @@ fn csv_table(text: &str, skipped: &mut SkippedLines) -> Result<Table, Failure> {
 
         let cells = row.cells();
         // A short line may be the end of a file that is still being written.
-        if row.has_extra_cells || keys.iter().skip(cells.len()).any(|key| !key.is_empty()) {
+        if row.has_unnamed_values || keys.iter().skip(cells.len()).any(|key| !key.is_empty()) {
             let text = "the row has other cells than the header; put text with a separator in quotes";
             skipped.add("cell_count", text, row.line);
         } else {
@@ -208,6 +208,7 @@ mod tests {
         assert_eq!(file.lines, [2, 4]);
         assert!(file.skipped.text().starts_with("skipped 2 rows (lines 3, 5): the row has other cells"));
         assert!(LabelFile::parse("a,5\nnode,bytes\nz,7\n").unwrap().skipped.has("above_header"));
+        assert_eq!(LabelFile::parse("node,bytes,\na,7,\nb,1,000\n").unwrap().lines, [2]);
     }
 
     #[test]
