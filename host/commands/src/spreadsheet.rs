@@ -214,6 +214,12 @@ mod tests {
     }
 
     #[test]
+    fn only_a_weight_with_two_meanings_gets_its_own_cause() {
+        let has_cause = |weight| ambiguous_weight(weight).is_some();
+        assert_eq!(["1,200", "1.200", "1200.0", "heavy"].map(has_cause), [true, true, false, false]);
+    }
+
+    #[test]
     fn other_numbers_are_rejected_with_the_value() {
         for (text, problem) in [
             ("1.250", "`1.250` can be 1250 or a fraction: write it without `.`"),

@@ -86,7 +86,7 @@ async fn an_invalid_component_is_rejected_before_it_reaches_the_cluster() {
         (&[("component", &b"\0asm garbage"[..])][..], "not_admitted", "component"),
         (&[("component", b"")], "not_admitted", "size"),
         (&[("config", b"{}")], "not_admitted", "component"),
-        (&[("component", strikes()), ("config", b"{\"warn\":0.5}")], "bad_form", "with a point"),
+        (&[("component", strikes()), ("config", b"{\"warn\":0.5}")], "bad_form", "with a fraction"),
         (&[("component", strikes()), ("config", b"{\"wurn\":1}")], "not_admitted", "wurn"),
         (&[("component", strikes()), ("config", b"\xff")], "bad_form", "UTF-8"),
         (&[("component", strikes()), ("component", strikes())], "bad_form", "occurs twice"),
