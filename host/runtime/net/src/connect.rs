@@ -20,7 +20,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
 /// Maximum number of addresses of one name that are tried.
 const MAX_ADDRESSES: usize = 16;
-/// Most bytes in a TCP segment between nodes, in both directions. They fit the smallest MTU of IPv6, so a follower also
+/// Most bytes in a TCP segment to a node, in both directions. They fit the smallest MTU of IPv6, so a follower also
 /// works behind a tunnel that silently drops large packets. Checks have no such limit, because clients have none.
 const SEGMENT_BYTES: u32 = 1_220;
 
@@ -136,8 +136,7 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
     if from.port != 0 && !cfg!(target_os = "linux") {
         socket.set_reuseport(true).map_err(ConnectError::Unreachable)?;
     }
-    // macOS refuses this before a connection exists. Most paths work without it.
-    let _best_effort = SockRef::from(&socket).set_tcp_mss(SEGMENT_BYTES);
+    limit_segments(&socket);
 
     let local = SocketAddr::new(from.address.unwrap_or(any), from.port);
     let bind_error = |error: io::Error| match from.address {
@@ -157,6 +156,12 @@ fn open_socket(to: SocketAddr, from: LocalEndpoint) -> Result<TcpSocket, Connect
         socket.bind(local).map_err(bind_error)?;
     }
     Ok(socket)
+}
+
+/// Keeps the segments of both ends small. A listener passes the limit on to its connections.
+pub fn limit_segments(socket: &TcpSocket) {
+    // macOS refuses this before a connection exists. Most paths work without it.
+    let _best_effort = SockRef::from(socket).set_tcp_mss(SEGMENT_BYTES);
 }
 
 fn timed_out(what: &str, limit: Duration) -> io::Error {
@@ -207,6 +212,21 @@ mod tests {
         let (theirs, _) = open.accept().await.unwrap();
 
         for end in [ours, theirs] {
+            assert!(SockRef::from(&end).tcp_mss().unwrap() <= SEGMENT_BYTES);
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_listener_limits_the_segments_of_any_client() {
+        let socket = TcpSocket::new_v4().unwrap();
+        limit_segments(&socket);
+        socket.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let listener = socket.listen(1).unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (server, _) = listener.accept().await.unwrap();
+
+        for end in [client, server] {
             assert!(SockRef::from(&end).tcp_mss().unwrap() <= SEGMENT_BYTES);
         }
     }

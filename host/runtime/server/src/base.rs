@@ -10,6 +10,7 @@ use config::{Config, Role, Storage};
 use local::data_dir::{self, DataDirError};
 use local::files::is_unwritable;
 use local::tasks::{Tasks, infallible, run_until};
+use net::connect::limit_segments;
 use net::keys::NodeKey;
 use net::listen::Limits;
 use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
@@ -246,6 +247,8 @@ impl Base {
 pub async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() };
     let listening = socket.and_then(|socket| {
+        // The HTTP client of the commands cannot set this limit at its end.
+        limit_segments(&socket);
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;
         socket.listen(BACKLOG)
