@@ -18,8 +18,9 @@ use reqwest::{Client, Request, Response, Url};
 use super::tls::{Tls, no_connection};
 use crate::failure::Failure;
 
-/// It includes the handshake, which takes about 8 s at 8 kbit/s with a chain of certificates.
-const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// It includes the handshake, which takes about 8 s at 8 kbit/s with a chain of certificates. A name's addresses
+/// share it, so the second one must get its turn within the 10 s for which `pool watch` waits.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How a request reaches its server.
 pub(crate) enum Transport<'a> {
