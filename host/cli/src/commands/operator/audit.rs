@@ -11,7 +11,6 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
-use local::files;
 use node::audit::{AuditError, AuditResult, audit};
 use report::{text, to_json};
 use store::backup_records::RecordFile;
@@ -101,10 +100,9 @@ const COMPARE_HINT: &str = "audit the backup of another super: if it is the same
 
 /// Creates a private file, lets `open` use its path, and removes the path. The space is freed however the process ends.
 fn temporary<T>(open: impl FnOnce(&Path) -> T) -> Result<(std::fs::File, T), Failure> {
-    let (path, file) = files::create_draft(&std::env::temp_dir().join("pingward-audit")).map_err(temporary_failed)?;
-    let opened = open(&path);
-    std::fs::remove_file(path).map_err(temporary_failed)?;
-    Ok((file, opened))
+    let file = tempfile::NamedTempFile::new().map_err(temporary_failed)?;
+    let opened = open(file.path());
+    Ok((file.into_file(), opened))
 }
 
 fn temporary_failed(error: impl std::fmt::Display) -> Failure {

@@ -149,8 +149,7 @@ fn assess_open_files(subject: &str, limit: u64, config: &Config) -> Finding {
 
 /// The median time to make a small write durable.
 fn time_flush(folder: &Path) -> io::Result<Duration> {
-    let (path, mut file) = local::files::create_draft(&folder.join("doctor"))?;
-    std::fs::remove_file(path)?;
+    let mut file = tempfile::tempfile_in(folder)?;
 
     let mut times = [Duration::ZERO; FLUSHES];
     for time in &mut times {
