@@ -6,8 +6,6 @@
 //!
 //! The rule counts rounds, so an outage or a wrong clock does not change its verdict.
 
-use alloc::vec::Vec;
-
 use crate::base::limits::PAYOUT_WAIT_DAYS;
 use crate::points::payout::Payout;
 use crate::{RoundId, State};

@@ -22,8 +22,6 @@
 #![warn(clippy::wildcard_enum_match_arm)]
 #![cfg_attr(test, allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "tests read files and clocks"))]
 
-extern crate alloc;
-
 pub mod base;
 pub mod checks;
 pub mod history_reach;

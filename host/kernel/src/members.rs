@@ -3,10 +3,6 @@
 //! A member's row survives disconnecting, rejoining and bans. It is forgotten when the member has been out of the queue
 //! for `forget_days`. See `protocol.md#joining`.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::checks::service::ServiceData;

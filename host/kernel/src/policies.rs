@@ -28,10 +28,7 @@
 //!
 //! Invariant: the log alone determines which policy decides a round. A settlement by another policy is rejected.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
@@ -373,7 +370,7 @@ impl State {
         }
         // If this activation replaced an earlier automatic rollback, the failed policy would stay active until `round`.
         if let Some(back) = self.slot(slot).row.scheduled.filter(|s| s.is_rollback && s.round < round) {
-            let what = alloc::format!("round: the automatic rollback to {} takes effect earlier", name_of(back.policy));
+            let what = format!("round: the automatic rollback to {} takes effect earlier", name_of(back.policy));
             return Err(Rejection::OutOfBounds { what, min: earliest.0, max: back.round.0 });
         }
         Ok(round)
@@ -482,7 +479,7 @@ impl State {
             // Exceeding a lowered time limit still counts towards a rollback, because the policy may be too slow
             // anyway.
             let effect = if fault.kind.is_deterministic() { "the policy stays active, because " } else { "" };
-            detail = alloc::format!("{detail}; {effect}{limit} was lowered");
+            detail = format!("{detail}; {effect}{limit} was lowered");
         }
 
         if fault.kind.is_deterministic() {
@@ -499,7 +496,7 @@ impl State {
                 leaders.others |= leaders.first != leader;
             }
             if row.deadline_faults >= DEADLINE_FAULTS {
-                detail = alloc::format!("{} times in a row: {detail}", row.deadline_faults);
+                detail = format!("{} times in a row: {detail}", row.deadline_faults);
             }
         }
 
@@ -511,7 +508,7 @@ impl State {
             row.faults.clear();
         }
         if let Some(obstacle) = obstacle.filter(|_| is_over_limit && limit.is_none()) {
-            detail = alloc::format!("{detail}; the policy stays active, because {obstacle}");
+            detail = format!("{detail}; the policy stays active, because {obstacle}");
         }
 
         let policy = row.active;

@@ -9,9 +9,6 @@ mod names;
 #[cfg(test)]
 mod tests;
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 pub use columns::{ReadingColumn, ReadingColumns};

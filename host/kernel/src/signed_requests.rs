@@ -6,10 +6,6 @@
 //! Invariant: from feature level 5 on, no claim, transfer, owner's request or approval takes effect without the signature of
 //! its author, whichever super proposed it.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

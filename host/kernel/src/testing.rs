@@ -5,11 +5,6 @@
 //! to it, as in `Join { port: 1, ..testing::join(node, "a", 0) }`.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that is set up wrongly may panic")]
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-use alloc::vec;
-use alloc::vec::Vec;
-
 use crate::base::limits::CHUNK_BYTES;
 use crate::members::list::sync::SyncPlan;
 use crate::members::owner::{OwnerAction, OwnerRequest};

@@ -7,10 +7,6 @@
 //!
 //! Invariant: [`Meta::confirmed_ms`] never decreases, unless an operator rewinds the time.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{

@@ -1,6 +1,5 @@
 //! CBOR for large values: fast encoding of long columns of small numbers, and codecs that are compiled only once.
 
-use alloc::vec::Vec;
 use core::convert::Infallible;
 
 use minicbor::encode::{Error, Write};
@@ -70,7 +69,7 @@ macro_rules! impl_codec {
     };
     ($type:ty, $size_hint:expr) => {
         impl $crate::base::cbor::Codec for $type {
-            fn to_cbor(&self) -> alloc::vec::Vec<u8> {
+            fn to_cbor(&self) -> Vec<u8> {
                 let size_hint: fn(&Self) -> usize = $size_hint;
                 $crate::base::cbor::to_bytes_sized(self, size_hint(self))
             }

@@ -2,9 +2,6 @@
 //!
 //! A point or a comma begins the fraction in some regions, and groups digits in others. So a text has two readings.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 /// The fraction of a [`Decimal`] has this many steps.
 pub const BILLION: u32 = 1_000_000_000;
 const FRACTION_DIGITS: i64 = 9;

@@ -3,9 +3,6 @@
 //!
 //! Invariant: every signature is verified with `verify_strict`.
 
-use alloc::format;
-use alloc::vec::Vec;
-
 use crate::base::id::{NodeId, Signature};
 
 /// A super's partial report.

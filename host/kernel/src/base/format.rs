@@ -1,8 +1,5 @@
 //! Formats counts, durations, times and bytes for people.
 
-use alloc::format;
-use alloc::string::{String, ToString as _};
-use alloc::vec::Vec;
 use core::fmt::{self, Display};
 use core::time::Duration;
 

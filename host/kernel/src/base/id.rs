@@ -3,8 +3,6 @@
 //! Keys and digests are understood as people copy them: in upper or lower case, with `0x` or `sha256:` before them, and
 //! with spaces, line ends or quotes around them. An [`IdPrefix`] is the shortened form that tables show.
 
-use alloc::format;
-use alloc::string::{String, ToString};
 use core::fmt;
 use core::ops::RangeInclusive;
 use core::str::FromStr;

@@ -5,10 +5,8 @@
 //! author can still correct it. Stored texts and bodies of records may not have passed that check, so every output
 //! uses [`line()`] too, or a function that builds on it.
 
-use alloc::borrow::Cow;
-use alloc::format;
-use alloc::string::String;
 use core::fmt::{self, Write as _};
+use std::borrow::Cow;
 
 const ARABIC_LETTER_MARK: char = '\u{61c}';
 

@@ -1,7 +1,7 @@
 //! Copy on write, which makes a copy of a large state cheap.
 
-use alloc::sync::Arc;
 use core::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
 /// A value whose clones share its memory until one of them is changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 //!
 //! Invariant: both functions accept the same input in every release, because stored signed requests replay through them.
 
-use alloc::borrow::Cow;
 use core::fmt;
+use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8};
 

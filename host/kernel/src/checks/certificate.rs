@@ -4,10 +4,6 @@
 //! nothing to the history, even if the supers reach different servers. A super that reaches them in turn keeps to the
 //! older certificate for a while.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::report::CheckReport;

@@ -14,9 +14,7 @@
 //! Mirrors follow the deletion of a [file](super::files) one by one, so for that cause the early ones count too, although
 //! their failures have become their own.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

@@ -1,9 +1,5 @@
 //! The interface between the host and a check component: requests, replies, and the calls with their validation.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, utf8_percent_encode};
 

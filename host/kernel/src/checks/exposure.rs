@@ -2,10 +2,8 @@
 //!
 //! A super applies these rules before it proposes a command, because the log also stores the commands that `apply` refuses.
 
-use alloc::collections::BTreeSet;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeSet;
 
 use super::exchange::Request;
 use super::secret::PLACEHOLDER;

@@ -6,8 +6,7 @@
 //!
 //! Invariant: the pool depends on these texts, so a change of them needs a new feature level.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
+use std::collections::BTreeMap;
 
 use super::result::{CheckOutcome, Verdict};
 

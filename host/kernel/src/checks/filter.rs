@@ -2,7 +2,6 @@
 //!
 //! The exceptions are settings of one node, not of the cluster, so that a stolen token cannot open a super's own network.
 
-use alloc::vec::Vec;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use core::ops::RangeInclusive;
 

@@ -4,10 +4,6 @@
 //!
 //! Not here: the [filter](super::filter), which tests each address just before it is dialled.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use percent_encoding::utf8_percent_encode;
 
 use super::exchange::{NOT_IN_PATH, Reply, Request, Transport};

@@ -3,8 +3,6 @@
 //! The contract is frozen, so instructions are headers of the request, which the host takes out. A component without
 //! them gets one reply to one request. A super of an earlier release sends them to the service, which ignores them.
 
-use alloc::string::String;
-
 use super::exchange::{Reply, Request, is_path};
 use super::hop::{NotFollowed, Redirects};
 

@@ -1,7 +1,5 @@
 //! What one super reports about the IPv6 addresses of the names that passed.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::visit::Conclusion;

@@ -16,9 +16,8 @@
 //!
 //! A round writes only the members whose place changes.
 
-use alloc::borrow::Cow;
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

@@ -5,10 +5,8 @@
 //!
 //! [`audit`](crate::replay::audit) repeats the merge of old rounds, so a change of its results needs a new feature level.
 
-use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
-use alloc::vec;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

@@ -1,8 +1,5 @@
 //! The result of one check, and its text for people.
 
-use alloc::format;
-use alloc::string::{String, ToString};
-
 use minicbor::{Decode, Encode};
 
 use crate::policies::interface::presence;

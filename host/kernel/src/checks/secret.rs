@@ -3,8 +3,6 @@
 //! Invariant: only the service sees the secret. A component writes [`PLACEHOLDER`] into its request, and reads it again
 //! where the reply repeats the secret. So the component's verdicts, faults and log cannot quote the secret.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 use percent_encoding::utf8_percent_encode;
@@ -158,7 +156,6 @@ fn replace<'a>(mut bytes: &'a [u8], strip: impl Fn(&'a [u8]) -> Option<&'a [u8]>
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
 
     use super::*;
 

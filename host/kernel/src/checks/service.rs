@@ -1,11 +1,8 @@
 //! Where a member's service is: endpoints, and how people write them.
 
-use alloc::borrow::Cow;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
+use std::borrow::Cow;
 
 use minicbor::{Decode, Encode};
 use percent_encoding::{AsciiSet, percent_decode_str, percent_encode};

@@ -1,7 +1,6 @@
 //! What a settlement does with the checks of its round. Their effect on presence is in the report already.
 
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use super::addresses;
 use super::certificate::ExpiringCertificate;

@@ -8,8 +8,6 @@
 //! Invariant: spot checks are stored apart from the results of rounds. Neither blame nor policies read them, so they
 //! change neither strikes nor pay.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::CheckMode;

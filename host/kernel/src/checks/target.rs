@@ -2,9 +2,8 @@
 //!
 //! Invariant: unless an operator has approved an endpoint, the address is the source of the follower's own connection.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::net::IpAddr;
+use std::collections::BTreeMap;
 
 use super::addresses;
 use super::certificate::{CertificateChange, CertificateChanges};
@@ -85,7 +84,7 @@ impl Targets {
             }
         }
 
-        let tried = alloc::vec![None; queue.len()];
+        let tried = vec![None; queue.len()];
         let ipv6 = Ipv6Results::new(queue.len());
         Self { services, holders, tried, ipv6, certificates: None, controls: Controls::of(state, queue) }
     }

@@ -4,8 +4,6 @@
 //! accepts none matters only if no other does. Every check asks all addresses: if they took turns over the rounds, each
 //! pass at a good one would end the strikes for a broken one.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
 use super::certificate::Expiry;

@@ -17,11 +17,9 @@
 
 mod control;
 
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::ops::Range;
+use std::sync::Arc;
 
 pub use control::Control;
 pub(crate) use control::Controls;
@@ -186,7 +184,7 @@ impl CheckWalk {
         let own_secret = own_secret.first_chunk().copied().unwrap_or_default();
         let drawn = draw::schedule(&own_secret, open, queue.len(), span_us, 0);
 
-        let mut turns_us = alloc::vec![0; queue.len()];
+        let mut turns_us = vec![0; queue.len()];
         for check in &drawn {
             if let Some(turn_us) = turns_us.get_mut(check.position as usize) {
                 *turn_us = now_us.saturating_add(check.at_us);
@@ -199,7 +197,7 @@ impl CheckWalk {
             next_slow: 0,
             turns_us,
             due_controls: Vec::new(),
-            began_us: alloc::vec![None; queue.len()],
+            began_us: vec![None; queue.len()],
             running: 0,
             due_us: now_us,
             end_us: now_us.saturating_add(plan.interval_us),

@@ -11,9 +11,7 @@
 //! An excused member is unknown, so it stays in the guard's baseline, and rounds become suspect if the cause spreads.
 //! It is neither paid nor in the pool, so owners gain nothing but time if they fail together on purpose.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

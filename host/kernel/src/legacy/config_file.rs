@@ -1,9 +1,6 @@
 //! The config file below feature level 8, where the state has only the last file of a single super. Today's
 //! [rule](crate::operator::config_file) compares the first reading of each super with that file.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use crate::base::limits::SETTING_CHANGES;
 use crate::operator::config_file::{FileEntry, FileKey, FileValue};
 use crate::operator::operate::Decision;

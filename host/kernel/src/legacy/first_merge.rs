@@ -1,7 +1,5 @@
 //! The merge below feature level 2, which an audit accepts beside the later one.
 
-use alloc::vec::Vec;
-
 use crate::round::{OpenRound, PartialReport, Report, cause, fact, merge};
 use crate::{BasisPoints, NodeId, State};
 

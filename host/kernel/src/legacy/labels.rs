@@ -1,7 +1,6 @@
 //! How policies read labels before [`Feature::SafeDefaults`](crate::Feature::SafeDefaults).
 
-use alloc::collections::BTreeSet;
-use alloc::string::String;
+use std::collections::BTreeSet;
 
 use crate::members::labels::items;
 

@@ -3,9 +3,6 @@
 //! The previous policy replaces it. Without one, a built-in policy does, the *last resort*. Without that, the slot becomes
 //! neutral.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-
 use crate::operator::operate::Decision;
 use crate::policies::SlotRow;
 use crate::policies::interface::Slot;

@@ -2,9 +2,6 @@
 //!
 //! Only that policy gets it back, and every other change deletes it. At feature level 0, strikes are no part of the memory.
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
-
 use super::one_saved_memory::OnlySavedRow;
 use crate::policies::interface::Slot;
 use crate::policies::memory::handover::{Handover, Source};

@@ -3,9 +3,6 @@
 //! A policy gets the present memory if that fits, or else the saved one if that fits, however it becomes active. If its
 //! schema is another, the present memory replaces the saved one.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::policies::interface::Slot;

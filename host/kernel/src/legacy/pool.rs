@@ -1,7 +1,5 @@
 //! The pool at feature levels 5 and 6.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::backoff::STEADY_ROUNDS;

@@ -1,9 +1,7 @@
 //! Large data that belongs to an entry of the meta row. Every command writes that row, so such data has a table of its own.
 //! Its key is the log index of the command that stored it, or [`PAID_KEYS`] or [`PAID_LINES`].
 
-use alloc::boxed::Box;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

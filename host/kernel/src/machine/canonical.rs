@@ -1,7 +1,5 @@
 //! The replicated state as bytes, for comparing replicas that have applied the same entries.
 
-use alloc::vec::Vec;
-
 use minicbor::Encode;
 
 use crate::base::cbor;
@@ -83,7 +81,7 @@ mod tests {
     fn the_digest_is_equal_after_equal_commands_and_changes_with_the_state() {
         let mut one = World::create(Settings::default(), &[]);
         let mut two = World::create(Settings::default(), &[]);
-        let mut digests = alloc::vec![one.state.digest()];
+        let mut digests = vec![one.state.digest()];
         for world in [&mut one, &mut two] {
             world.settle(&SimulatedRound::default());
         }
@@ -93,7 +91,7 @@ mod tests {
         let wallet = Wallet { balance: Points(3), ..Wallet::default() };
         one.restore([RowWrite::Wallet(node("A"), Some(wallet))]);
         digests.push(one.state.digest());
-        let distinct: alloc::collections::BTreeSet<_> = digests.iter().collect();
+        let distinct: std::collections::BTreeSet<_> = digests.iter().collect();
         assert_eq!(distinct.len(), 3);
     }
 }

@@ -1,9 +1,6 @@
 //! The commands of the replicated log. Every change of the cluster's state is a command. The numbers of commands and
 //! fields are stored, and are never reused for another meaning.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use minicbor::{Decode, Encode};
@@ -212,7 +209,7 @@ pub struct Super {
 impl Super {
     /// Its name, or its key if it has no name.
     pub fn display_name(&self) -> String {
-        if self.name.is_empty() { alloc::format!("{}", self.node) } else { self.name.clone() }
+        if self.name.is_empty() { format!("{}", self.node) } else { self.name.clone() }
     }
 }
 

@@ -11,8 +11,7 @@
 //! Digests that differ without such a majority are a *dispute*. It excludes nobody. The leader settles no round, spends
 //! no points and hands out no copy of its state, because that state may be the wrong one.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use minicbor::Decode;
 

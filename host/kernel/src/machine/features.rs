@@ -13,7 +13,6 @@
 
 mod table;
 
-use alloc::string::ToString;
 use core::fmt;
 
 use minicbor::data::Type;
@@ -94,7 +93,7 @@ impl State {
         if self.has(feature) {
             return Ok(());
         }
-        Err(Rejection::Malformed { what: alloc::format!("the request: it needs feature level {}", feature.level()) })
+        Err(Rejection::Malformed { what: format!("the request: it needs feature level {}", feature.level()) })
     }
 
     /// Raises the feature level. Does nothing if the cluster has reached it already.

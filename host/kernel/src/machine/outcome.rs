@@ -3,10 +3,7 @@
 //! Invariant: `writes` contain every changed row. The latest rows of all outcomes, loaded into an empty state, give the
 //! current state. A test checks this for many random commands.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

@@ -4,8 +4,6 @@
 //! Each key is one row of the table below. Only `accept_versions` and `readings.names` are not in the table, because their
 //! values are texts.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
@@ -84,7 +82,7 @@ impl SettingKey {
         match (self.words, self.is_bool, text) {
             ([first @ .., last], ..) => {
                 let number = (0..).zip(self.words).find_map(|(number, word)| (*word == text).then_some(number));
-                number.ok_or_else(|| expected(alloc::format!("{} or {last}", first.join(", "))))
+                number.ok_or_else(|| expected(format!("{} or {last}", first.join(", "))))
             }
             ([], true, "true") => Ok(1),
             ([], true, "false") => Ok(0),
@@ -374,7 +372,7 @@ impl Settings {
         }
         if name == Self::READING_NAMES {
             self.reading_names = value.parse::<ReadingNames>().map_err(|error| SettingError::Type {
-                expected: alloc::format!("names with commas between them, such as `temp,pm25`, but {error}"),
+                expected: format!("names with commas between them, such as `temp,pm25`, but {error}"),
             })?;
             return Ok(());
         }
@@ -400,7 +398,7 @@ impl Settings {
             let interval_ms = self.interval_ms;
             let half_ms = self.interval_ms / 2;
             if let Some(ms) = self.number(name).filter(|ms| *ms > half_ms) {
-                let text = alloc::format!(
+                let text = format!(
                     "{name} {ms} is more than half of round.interval_ms {interval_ms}; use at most {half_ms} or leave it out"
                 );
                 return Err(SettingError::Conflict { text });
@@ -414,7 +412,7 @@ impl Settings {
         if self.reading_names.is_empty() || members <= readings::MAX_MEMBERS {
             return Ok(());
         }
-        let text = alloc::format!(
+        let text = format!(
             "{what} is {members}, but with readings.names it may be at most {}; lower it, or use no readings",
             readings::MAX_MEMBERS
         );

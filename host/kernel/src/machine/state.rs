@@ -3,9 +3,8 @@
 //! `apply` is total: it never fails, waits, logs or reads a clock. A rejection is a reply. `apply` reads only the state
 //! and the command. Settings are in the state, and time is a field that the leader sets.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::base::shared::Shared;
 use crate::machine::attachment::Attachment;
@@ -220,7 +219,7 @@ impl State {
         self.meta.cluster = create.cluster.clone();
         self.meta.settings = create.settings.clone();
         self.meta.settings_version = 1;
-        self.meta.seats = alloc::vec![SeatRow {
+        self.meta.seats = vec![SeatRow {
             seat: Seat(0),
             holder: create.founder.clone(),
             reported: true,

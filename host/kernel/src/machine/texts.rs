@@ -3,7 +3,6 @@
 //! From feature level 5 on, all of them pass [`plain::check_chars`]. Lower levels count bytes and allow more characters, so
 //! that their history replays as it happened.
 
-use alloc::format;
 use core::fmt::Display;
 
 use crate::base::limits::REASON_CHARS;

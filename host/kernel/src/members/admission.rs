@@ -4,9 +4,6 @@
 //! Invariants: closing a network keeps its members. The terms of an invitation apply only to a new member, and a removed key
 //! returns with the owner that it had. No operator can therefore give a member's points another owner.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
 use core::fmt;
 
 use minicbor::{Decode, Encode};

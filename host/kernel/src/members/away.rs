@@ -4,8 +4,6 @@
 //! The cluster has one clock, which advances by the length of a round, and each member has a stopwatch on it. So a
 //! member that stays away is not stored again in each round, and a jump of the cluster's time changes nothing.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::members::{Absence, Member, QueueState};

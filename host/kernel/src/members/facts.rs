@@ -2,8 +2,6 @@
 //!
 //! Invariant: no decision depends on this data, and policies do not see it.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::members::outages::{MemberRound, OutageKind, Outages};

@@ -1,8 +1,5 @@
 //! The contents of a hello, and the reasons for rejecting one.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::members::admission::AdmissionError;
 use crate::{Genesis, Join, RoundId};
 

@@ -3,11 +3,8 @@
 //! The index follows the profiles that commands write, so the rules that change members need not know it. While a command
 //! is applied, the index still shows the state before that command.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::ToString;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::list::locator::Locator;
 use super::{Member, Profile};

@@ -6,9 +6,6 @@
 //! join with any number of them. Joins are therefore limited per round and per network group. The size of each network
 //! group, of the queue and of the table of members is limited, too.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use crate::base::limits::{HELLOS_ROUND, PONG_ADDRESS_CHARS};
 use crate::checks::service::Service;
 use crate::members::admission::{AdmissionError, Terms};
@@ -150,7 +147,7 @@ impl State {
         if let Some(service) = join.service_at(self.meta.level)
             && let Err(error) = service.check().and_then(|()| service.check_level(self.meta.level))
         {
-            return Err(Rejection::Malformed { what: alloc::format!("the service: {error}") });
+            return Err(Rejection::Malformed { what: format!("the service: {error}") });
         }
 
         let settings = &self.meta.settings;
@@ -207,7 +204,7 @@ impl State {
         let returned = self.meta.restored.as_ref().map_or(0, |restored| restored.returned);
         let entering = u64::from(self.meta.joins).saturating_add(u64::from(returned));
         if (self.queue.len() as u64).saturating_add(entering) >= settings.members {
-            return Err(Rejection::Full { what: alloc::format!("the queue: {} members", settings.members) });
+            return Err(Rejection::Full { what: format!("the queue: {} members", settings.members) });
         }
         if !returns && u64::from(self.meta.joins) >= settings.joins_round {
             return Err(Rejection::SlowDown);
@@ -215,7 +212,7 @@ impl State {
 
         let rows = settings.known_members();
         if is_new && self.members.len() as u64 >= rows {
-            return Err(Rejection::Full { what: alloc::format!("the table of members: {rows} rows") });
+            return Err(Rejection::Full { what: format!("the table of members: {rows} rows") });
         }
         Ok(())
     }

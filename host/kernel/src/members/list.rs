@@ -7,10 +7,6 @@
 //! Invariants: a listed member earns nothing until it has an owner. From then on, no operator gives it another owner or another
 //! server, or gives its present URL to another member.
 
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::labels::Labels;

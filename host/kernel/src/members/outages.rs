@@ -5,10 +5,6 @@
 //!
 //! Invariant: outages follow from the [facts](crate::round::facts) of rounds and spot checks. No decision depends on them.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::checks::result::Verdict;

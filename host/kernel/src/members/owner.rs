@@ -3,11 +3,6 @@
 //!
 //! Invariants: a request takes effect at most once. A refused request changes nothing and uses up no sequence.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::envelope;

@@ -3,8 +3,6 @@
 //! A network has `guardrails.group_members` places. A member that has left frees its place, although its row and its
 //! points stay. It needs a free place to return, because keys could otherwise exceed the limit by leaving in turn.
 
-use alloc::format;
-
 use crate::members::remove::MIN_ROUNDS_ABSENT;
 use crate::members::{Absence, Member, network};
 use crate::{Feature, Ip, MemberNumber, NetworkGroup, Rejection, State};

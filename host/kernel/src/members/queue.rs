@@ -4,8 +4,6 @@
 //! enter it. A member that has been out of the queue for `forget_days` is forgotten, unless its points wait for a
 //! payout. Keys cost nothing, so abandoned ones would otherwise fill the table of members.
 
-use alloc::vec::Vec;
-
 use crate::base::limits::REMOVED_MEMBERS;
 use crate::members::admission::KeyStatus;
 use crate::members::{Absence, Hot, Member, QueueState, network};

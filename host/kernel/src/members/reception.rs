@@ -16,8 +16,6 @@
 //! The super also tells followers when to retry. Handshakes cost processor time, and thousands at once would delay the
 //! pings of the connected followers. Supers and simulations share this code.
 
-use alloc::string::String;
-
 use crate::base::limits::{BACKOFF_MS, FULL_RETRY_ROUNDS, RECONNECT_SPREAD_MS, REFUSED_WAIT_MS, SUPER_FOLLOWERS};
 use crate::members::admission::AdmissionError;
 use crate::members::{Hello, HelloRejection, Member, QueueState};

@@ -14,8 +14,7 @@ mod past;
 mod read;
 mod runs;
 
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 pub use conversion::assumed_length_ms;
 pub use forecast::{FailureRate, HORIZON_HOURS, MILLION, Prior};

@@ -4,10 +4,6 @@
 //! Invariants: no member of the queue is removed, no points are lost, no ban or suspension gets shorter, and no claim
 //! is paid twice.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::base::limits::{REMOVED_MEMBERS, STORED_QUEUES};
 use crate::members::Member;
 use crate::members::queue::is_expelled_server;

@@ -1,10 +1,6 @@
 //! What a super does with a follower's stream after a settlement: it sends the follower's status, or ends the stream.
 //! See `protocol.md#standing`.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use crate::checks::result::CheckOutcome;
 use crate::checks::service::text_with_address;
 use crate::members::owner::maintenance::Window;

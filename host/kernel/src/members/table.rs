@@ -3,10 +3,9 @@
 //! A round passes over all members several times. They lie side by side in long chunks, so a pass reads memory in
 //! order, unlike a pass over a `BTreeMap`. Clones share each chunk until it changes.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{Bound, Index, RangeBounds};
+use std::collections::BTreeMap;
 
 use crate::NodeId;
 use crate::base::shared::Shared;

@@ -2,8 +2,7 @@
 //!
 //! This is no part of the state: each super derives it from the records of the rounds that it has seen.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
+use std::collections::BTreeMap;
 
 use crate::members::warning::{Warning, WarningCause};
 use crate::policies::interface::Slot;

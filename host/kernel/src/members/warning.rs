@@ -1,10 +1,5 @@
 //! Warnings that a member receives with its standing.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::policies::interface::Slot;
 use crate::{NodeId, State};
 

@@ -1,8 +1,5 @@
 //! The welcome that a super sends to a follower when it attaches, and again when part of its content changes.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::policies::ScheduledActivation;
 use crate::policies::interface::Slot;
 use crate::readings::ReadingNames;

@@ -5,11 +5,8 @@
 //!
 //! Invariant: `apply` accepts such an operation only while its edit is pending, so an edit applies at most once.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 
@@ -326,7 +323,7 @@ impl State {
 
         for (key, value) in decided_keys(self, &operate.operation) {
             if self.file_history(&key).is_some() && !self.is_pending_edit(&key, &value) {
-                let what = alloc::format!("the edit of {key}: it has applied, or a later decision has replaced it");
+                let what = format!("the edit of {key}: it has applied, or a later decision has replaced it");
                 return Err(Rejection::Malformed { what });
             }
         }

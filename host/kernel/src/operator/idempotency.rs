@@ -126,8 +126,6 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use alloc::boxed::Box;
-    use alloc::string::String;
 
     use super::*;
     use crate::transcripts::world::{SimulatedRound, World, node};

@@ -1,9 +1,6 @@
 //! Maintenance that operators declare. A window has the effects of [an owner's](crate::members::owner::maintenance), but
 //! uses no quota, and may overlap any other window. See `protocol.md#maintenance`.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{MAINTENANCE_EVENTS, OPERATOR_WINDOW_MS, OPERATOR_WINDOWS};

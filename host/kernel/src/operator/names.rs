@@ -11,10 +11,6 @@
 //! An admin who adds their own name and role renews their token. Two commands could not do that: the revocation would lock the
 //! admin out, and would end any token that the admin had created to bridge the gap.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::OPERATORS;

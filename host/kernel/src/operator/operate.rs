@@ -3,10 +3,6 @@
 //! Invariant: a decision applies completely or not at all. A new standing applies at once, and the next settlement does
 //! not judge the member. An activation or a change of settings applies from a later round on.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
-
 use crate::operator::properties::RequiredFeature;
 use crate::points::payout::PayoutRequest;
 use crate::policies::Switch;

@@ -1,8 +1,5 @@
 //! What the network's first page tells visitors. These are plain texts, and no rule reads them.
 
-use alloc::format;
-use alloc::string::String;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::plain;

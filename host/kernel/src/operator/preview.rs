@@ -6,10 +6,7 @@
 //! What happens to members comes from a [`comparison`] on a copy of the state, which knows no single setting. This file adds estimates
 //! for what no state shows: the time that nodes and policies need, and the hellos that will be refused.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::format::pluralize;
 use crate::checks::CheckMode;

@@ -3,9 +3,6 @@
 //! `apply` gives neither of them an effect, and gives both the same reply. A super asks these functions before it passes
 //! that reply on. So they need no feature level, and also hold while older supers are in the group.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-
 use crate::points::payout::{Payout, PayoutRequest};
 use crate::supers::permits::{Permit, TrustedRole};
 use crate::{Command, Digest, Operation, Rejection, State};

@@ -7,8 +7,6 @@
 //! Strikes and points change in every round, so a tag that covered them would soon be outdated. A few rounds do
 //! change the tag of the policies, because they write the row of a slot: for example at a fault, and after a switch.
 
-use alloc::vec::Vec;
-
 use minicbor::Encode;
 
 use crate::base::cbor;

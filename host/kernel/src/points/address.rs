@@ -3,7 +3,6 @@
 //! pingward sends no money, so an address is opaque text. Only Ethereum's have a form and a checksum that are tested, because
 //! money that is sent to a mistyped one is lost.
 
-use alloc::string::String;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

@@ -1,10 +1,8 @@
 //! What the points of a payout are worth. Amounts are whole numbers of a currency's smallest unit, so no digit is lost to
 //! floating point. Each address gets one amount, which is rounded down.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
 use core::fmt;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

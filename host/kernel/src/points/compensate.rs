@@ -4,10 +4,7 @@
 //! A compensation may have a key. A repeated key is refused, so that a file that is sent twice is paid once. With the
 //! [`content_key`] of its lines, it is also refused if one of those [`lines`] was paid.
 
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS};
 use crate::operator::operate::Decision;

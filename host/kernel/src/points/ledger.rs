@@ -3,8 +3,6 @@
 //! `treasury` issues points and takes them back; it is the only account that may be below zero. `earned:<node>` holds a
 //! member's unclaimed points, and `wallet:<key>` the claimed ones. `paid` holds the points of all payouts.
 
-use alloc::boxed::Box;
-use alloc::string::String;
 use core::fmt;
 
 use minicbor::{Decode, Encode};
@@ -271,7 +269,7 @@ impl State {
 
         effects.add_line(LedgerLine {
             policy,
-            reason: alloc::format!("claimed {amount} of {earned}"),
+            reason: format!("claimed {amount} of {earned}"),
             ..self.ledger_line(LineKind::Penalty, Account::Earned(claim.node), Account::Treasury, penalty, now_ms)
         });
         effects.events.push(ClusterEvent::Claimed { node: claim.node, answer: Err((penalty, left)) });
@@ -360,7 +358,7 @@ impl State {
 
         self.wallets.entry(to).or_default().credit(credited);
         self.meta.treasury = self.meta.treasury.plus(fee);
-        for key in if from == to { alloc::vec![from] } else { alloc::vec![from, to] } {
+        for key in if from == to { vec![from] } else { vec![from, to] } {
             effects.writes.push(RowWrite::Wallet(key, self.wallets.get(&key).cloned()));
         }
 

@@ -6,9 +6,6 @@
 //!
 //! Invariant: each earned point is in at most one row that is not returned.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

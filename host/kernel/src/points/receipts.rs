@@ -6,8 +6,6 @@
 //!
 //! Invariants: no signed payload takes effect twice, and a key always has a free sequence.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::cbor;

@@ -4,9 +4,7 @@
 //! `apply` builds no tree, so a statement does not delay its round. Validators derive the tree with
 //! [`audit`](crate::replay::audit). The log only stores their signatures.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::ToString;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

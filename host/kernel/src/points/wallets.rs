@@ -2,8 +2,6 @@
 //!
 //! A wallet outlives the member with the same key. It takes over the member's points and its retirement.
 
-use alloc::vec::Vec;
-
 use crate::base::limits::{EMPTY_WALLET_MS, KEY_STATUSES, RETIRED_KEYS};
 use crate::members::Member;
 use crate::members::admission::KeyStatus;

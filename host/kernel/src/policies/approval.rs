@@ -5,11 +5,6 @@
 //! Invariants: while approvals are required, no policy becomes active without them, by any way. The list of keys changes only
 //! with k signatures of the keys in it, or over the admin socket of a super.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::PolicyRow;

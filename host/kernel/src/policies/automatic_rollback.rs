@@ -3,7 +3,6 @@
 //! Nobody is asked before an automatic rollback, so it must be harmless. Otherwise the failing policy stays active, and
 //! its faulty rounds decide nothing: an operator can compensate missing pay, but cannot take back wrong pay.
 
-use alloc::boxed::Box;
 use core::fmt;
 
 use super::{ScheduledActivation, Switch};

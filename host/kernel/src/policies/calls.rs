@@ -8,9 +8,6 @@
 //! Invariant: if a policy fails or is not compiled on this super, its slot decides nothing in that round. The other
 //! slot is not affected.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::policies::columns::{common_columns, extra_column};
 use crate::policies::interface::{
     Call, Column, Description, Evaluation, Fault, FaultKind, Judgement, LogLine, Members, Policy, Reward, RoundInput,

@@ -3,9 +3,6 @@
 //!
 //! A fault's message is only in the round's record. Releases word it differently, so it cannot be part of the state.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-
 use minicbor::{Decode, Encode};
 
 use super::SlotRow;

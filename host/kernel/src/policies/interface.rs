@@ -6,8 +6,6 @@
 //!
 //! Invariant: this module only defines types and checks answers. The limits on decisions are in `guardrails`.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

@@ -1,7 +1,5 @@
 //! Activates policies in several slots with one log entry, so that policies that belong together switch together.
 
-use alloc::vec::Vec;
-
 use super::Activation;
 use crate::operator::operate::Decision;
 use crate::{Digest, Effects, Rejection, Reply, RoundId, State};
@@ -53,7 +51,7 @@ impl State {
         for &policy in policies {
             let slot = self.policies.get(&policy).ok_or(Rejection::UnknownPolicy)?.slot;
             if activations.iter().any(|other| other.slot == slot) {
-                let what = alloc::format!("digests: two policies are for the {slot} slot; name one");
+                let what = format!("digests: two policies are for the {slot} slot; name one");
                 return Err(Rejection::Malformed { what });
             }
             activations.push(Activation { slot, policy, round, emergency });

@@ -9,8 +9,7 @@ pub mod memories;
 pub(super) mod move_memory;
 pub mod schema;
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::MemberNumber;
 use crate::base::limits::BLOCK_MEMBERS;
@@ -153,7 +152,7 @@ pub(crate) fn deflate_delta(xor: &[u8]) -> Vec<u8> {
 /// Decodes a delta to its XOR of exactly `len` bytes; `None` if the delta is malformed or has another length.
 pub fn inflate_delta(delta: &[u8], len: usize) -> Option<Vec<u8>> {
     if delta.is_empty() {
-        return Some(alloc::vec![0; len]);
+        return Some(vec![0; len]);
     }
     miniz_oxide::inflate::decompress_to_vec_with_limit(delta, len).ok().filter(|xor| xor.len() == len)
 }

@@ -5,8 +5,6 @@
 //! The policy that is rolled back becomes the previous one, so that an operator can activate it again.
 //! From feature level 5 on, only an activation brings it back: neither a second rollback nor an automatic one does.
 
-use alloc::boxed::Box;
-
 use minicbor::{Decode, Encode};
 
 use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};

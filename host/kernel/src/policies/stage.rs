@@ -4,10 +4,7 @@
 //!
 //! Invariant: the number of rows is limited. Uploads and candidates per slot are limited, and unused ones expire.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use crate::base::limits::{
     APPROVAL_MS, CANDIDATE_ROUNDS, CANDIDATES, CHUNK_BYTES, COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES,
@@ -37,7 +34,7 @@ impl State {
         let offset = chunk.offset as usize;
         let max_bytes = if self.has(Feature::LargeComponents) { COMPONENT_BYTES } else { SMALL_COMPONENT_BYTES };
         if chunk.size as usize > max_bytes || chunk.size == 0 {
-            return reject(&alloc::format!("a component must have 1 byte to {} MiB", max_bytes >> 20));
+            return reject(&format!("a component must have 1 byte to {} MiB", max_bytes >> 20));
         }
         if chunk.bytes.is_empty() || chunk.bytes.len() > CHUNK_BYTES {
             return reject("a piece must have 1 byte to 256 KiB");
@@ -163,17 +160,15 @@ impl State {
             return Err(Rejection::UnknownPolicy);
         }
         if stage.config.len() > CONFIG_BYTES {
-            return Err(Rejection::Malformed {
-                what: alloc::format!("the config is longer than {CONFIG_BYTES} bytes"),
-            });
+            return Err(Rejection::Malformed { what: format!("the config is longer than {CONFIG_BYTES} bytes") });
         }
 
         if u64::from(stage.description.memory_bytes) > self.meta.settings.state_bytes {
-            let what = alloc::format!("memory-bytes is above {}", self.meta.settings.state_bytes);
+            let what = format!("memory-bytes is above {}", self.meta.settings.state_bytes);
             return Err(Rejection::Malformed { what });
         }
         if !Slot::OF_ROUNDS.contains(&stage.slot) && stage.description.memory_bytes != 0 {
-            let what = alloc::format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
+            let what = format!("a {} policy has no memory: memory-bytes must be 0", stage.slot);
             return Err(Rejection::Malformed { what });
         }
 
@@ -245,7 +240,7 @@ impl State {
     ) {
         let row = self.meta.seats.iter().find(|row| row.seat == seat);
         let super_name = row.map_or_else(String::new, |row| row.holder.display_name());
-        let detail = if why.is_empty() { super_name } else { alloc::format!("{super_name}: {why}") };
+        let detail = if why.is_empty() { super_name } else { format!("{super_name}: {why}") };
         effects.events.push(ClusterEvent::Policy {
             slot,
             policy: Some(policy),

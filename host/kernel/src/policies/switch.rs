@@ -1,8 +1,5 @@
 //! Replaces the active policy.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-
 use super::memory::schema::MemorySchema;
 use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};
 use crate::policies::interface::Slot;

@@ -1,7 +1,5 @@
 //! How the size of a component affects its upload.
 
-use alloc::vec::Vec;
-
 use crate::base::limits::SMALL_COMPONENT_BYTES;
 use crate::{Digest, Effects, RowWrite, State};
 
@@ -49,7 +47,6 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use alloc::vec;
 
     use super::*;
     use crate::base::limits::COMPONENT_BYTES;

@@ -1,9 +1,5 @@
 //! The readings of all members of a queue.
 
-use alloc::string::String;
-use alloc::vec;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{MISSING, ReadingNames, Readings, is_in_bounds};

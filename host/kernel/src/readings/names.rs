@@ -1,7 +1,5 @@
 //! The names of readings, and the setting that lists them.
 
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 

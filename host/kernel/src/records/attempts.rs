@@ -15,9 +15,8 @@
 //! The leader also starts an attempt after a [disagreement](super::disagreement). For any other stuck batch, the leader
 //! raises an alert. Only a retry by an operator switches a batch to the active signing policy.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

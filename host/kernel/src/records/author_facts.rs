@@ -7,9 +7,8 @@
 //! Invariant: the facts of a record are fixed when it is ordered. They do not depend on when, how often or with which
 //! other records it is evaluated.
 
-use alloc::collections::BTreeMap;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

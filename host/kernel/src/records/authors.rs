@@ -1,6 +1,6 @@
 //! Verifies that the authors of records have signed them: before they pay a fee, and before a validator signs them.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::order::SubmittedRecord;
 use super::record::{Forward, ForwardPayload};

@@ -1,9 +1,7 @@
 //! The attestation that validators sign for a batch, and the certificate with a quorum of signatures.
 
-use alloc::collections::BTreeSet;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

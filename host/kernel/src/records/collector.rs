@@ -2,8 +2,7 @@
 //! leader's memory, not in the state. A new leader selects collectors itself, and existing signatures stay valid.
 //! The leader also decides here when a batch needs another attempt.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::attempts::{LostAttempts, RenewAttempt};
 use super::disagreement::{ReportedCodes, disputed_records};

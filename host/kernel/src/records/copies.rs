@@ -15,9 +15,7 @@
 //! none        one has not reported yet        not counted as lost, because that one may have it
 //! ```
 
-use alloc::collections::BTreeMap;
-use alloc::vec;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

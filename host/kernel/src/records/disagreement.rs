@@ -4,8 +4,7 @@
 //! Invariant: a record is disputed only if two validators have reported different verdicts on it, and no quorum has
 //! reported the same verdicts on the batch. Its refusal needs the signatures of a quorum, like any other.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::order::Batch;
 use super::review::POLICY_FAULT;

@@ -81,7 +81,6 @@ impl fmt::Display for FeeChange {
 
 #[cfg(test)]
 mod tests {
-    use alloc::string::ToString as _;
 
     use super::*;
 

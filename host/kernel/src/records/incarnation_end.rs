@@ -4,9 +4,6 @@
 //! The end limits the times that any of its sets can prove. It is stored apart from the tenures, so lifting a tenure
 //! does not lift the end.
 
-use alloc::format;
-use alloc::string::String;
-
 use minicbor::{Decode, Encode};
 
 use super::past::EarlierSets;

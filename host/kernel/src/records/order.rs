@@ -1,12 +1,8 @@
 //! Ordering of records: numbered batches, sequence numbers, fees, and digests that are stored until they expire.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
@@ -283,7 +279,7 @@ impl State {
         let mut results = Vec::with_capacity(order.records.len());
         let mut expires_ms = 0;
         // The new index of each forward that is needed, by its index in the command.
-        let mut forward_indexes: Vec<Option<u16>> = alloc::vec![None; order.forwards.len()];
+        let mut forward_indexes: Vec<Option<u16>> = vec![None; order.forwards.len()];
         let mut authors = Authors::new(&order.forwards, None);
 
         for submitted in &order.records {

@@ -4,12 +4,8 @@
 //! A restore takes these facts from the backup and from the files that survived. The validators know what followed,
 //! from their own files or from the keys of an import, so the leader adds that later.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::slice;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

@@ -1,10 +1,8 @@
 //! A record as its author created it, and the signed [`Forward`] with which a node submits records to a super.
 
-use alloc::boxed::Box;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
+use std::sync::Arc;
 
 use minicbor::decode::{self, Decoder};
 use minicbor::encode::{self, Encoder};

@@ -1,8 +1,7 @@
 //! Sets of records, as ranges of sequence numbers in each cluster incarnation.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::ops::RangeInclusive;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
@@ -127,7 +126,7 @@ impl<'b, C> Decode<'b, C> for RecordSet {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::BTreeSet;
+    use std::collections::BTreeSet;
 
     use super::*;
     use crate::base::random::Random;

@@ -4,8 +4,6 @@
 //! the newest batch that it has deleted, its [`Edge`]. While the same rule rejects that batch, the node wants no older
 //! one. So it never downloads and deletes in a loop, and a raised limit lets records return.
 
-use alloc::format;
-
 use minicbor::{Decode, Encode};
 
 use super::record_set::RecordSet;

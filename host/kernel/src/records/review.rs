@@ -4,8 +4,6 @@
 //! a result depends on this machine (the policy hit the deadline, or is not compiled here), the validator abstains.
 //! The depth of the stack is the exception: see [`disagreement`](super::disagreement).
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use super::author_facts::AuthorFacts;
@@ -207,7 +205,6 @@ pub fn sample() -> (BatchContext, Vec<ReviewedRecord<'static>>) {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use alloc::vec;
 
     use super::*;
     use crate::policies::interface::{Call, FaultKind, Judgement, Reward};
@@ -264,7 +261,7 @@ pub(crate) mod tests {
         let evaluated = evaluate_batch(&policy, &Review { config: "{}", context, records: &records });
 
         let faults: Vec<String> = evaluated.record_faults.iter().map(ToString::to_string).collect();
-        assert_eq!(faults, [alloc::format!("record {}: trap: a body with !", records[3].digest)]);
+        assert_eq!(faults, [format!("record {}: trap: a body with !", records[3].digest)]);
         assert_eq!(evaluated.log, vec![LogLine { level: 2, message: "1".into() }; 5]);
     }
 

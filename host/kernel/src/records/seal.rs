@@ -15,10 +15,7 @@
 //!
 //! The seal also removes the records' bodies from the supers' state. Each signer has stored them before it signed.
 
-use alloc::boxed::Box;
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 

@@ -1,9 +1,8 @@
 //! A complete sealed batch, which nodes store, forward and use to prove records. One check of its certificate covers
 //! all of its records.
 
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
 use core::ops::RangeInclusive;
+use std::collections::BTreeSet;
 
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};

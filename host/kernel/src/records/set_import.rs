@@ -4,9 +4,6 @@
 //! An old disk, or a change that was never committed, can give one version to two different sets. The cluster keeps the
 //! keys that it knows, unless the admin chooses the imported ones.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use super::past::{EarlierSets, RecordFacts};
 use super::set_limits::SetId;
 use crate::base::limits::TENURE_KEYS;

@@ -4,11 +4,8 @@
 //! A restore drops it, because that set may have sealed more after the backup. The set then stays *open*, up to the
 //! [end of its incarnation](super::incarnation_end).
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

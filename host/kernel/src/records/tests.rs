@@ -13,7 +13,7 @@ mod tenures;
 mod times;
 mod validators;
 
-use alloc::collections::BTreeSet;
+use std::collections::BTreeSet;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 

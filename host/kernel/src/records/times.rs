@@ -1,8 +1,7 @@
 //! The signed times of a batch. A validator signs them apart from its [`Attestation`], so that verifiers which do not
 //! know them still accept the certificate.
 
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

@@ -3,8 +3,6 @@
 //! Leaves and nodes are hashed with different first bytes, so that no node can pass for a leaf. Other leaves, or
 //! another order of them, result in another root.
 
-use alloc::vec::Vec;
-
 use crate::Digest;
 
 /// The hash of a leaf.

@@ -4,8 +4,7 @@
 //!
 //! Invariants: members and owners never share a counter, and a stranger's count is never too low.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

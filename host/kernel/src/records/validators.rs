@@ -1,11 +1,7 @@
 //! The set of validators, its quorum, and the removal of validators that equivocate.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

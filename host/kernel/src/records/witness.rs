@@ -1,8 +1,7 @@
 //! Detects equivocation. A validator remembers what the others signed, and proves when one of them signs two roots for
 //! the same batch and attempt.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::records::certificate::{Attestation, Certificate};
 use crate::records::validators::{Evidence, SignedAttestation};

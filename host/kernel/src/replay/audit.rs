@@ -9,11 +9,8 @@
 //!
 //! Invariant: the log of honest supers gives no [`Stop::Difference`], whichever release wrote it.
 
-use alloc::boxed::Box;
-use alloc::collections::VecDeque;
-use alloc::format;
-use alloc::string::{String, ToString};
 use core::fmt;
+use std::collections::VecDeque;
 
 use crate::points::statement::{Statement, StatementTree};
 use crate::policies::interface::Policy;

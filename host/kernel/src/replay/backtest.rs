@@ -11,8 +11,6 @@ mod score;
 pub mod signing;
 mod trace;
 
-use alloc::boxed::Box;
-
 pub use comparison::{ChangedMember, Comparison, DifferenceKind};
 use score::Sighting;
 pub use score::{Exclusions, MemberScore, Sample, Score};

@@ -8,10 +8,7 @@
 //!
 //! Invariant: nothing here changes the state.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::base::format::format_duration;
 use crate::members::warning::{Warning, WarningCause};

@@ -4,7 +4,6 @@
 
 pub mod signing;
 
-use alloc::vec::Vec;
 use core::fmt;
 
 use crate::base::format::pluralize;

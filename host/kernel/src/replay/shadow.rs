@@ -15,9 +15,7 @@
 //! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the
 //! points that the member has earned in the shadow, and is never an over-claim there.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::members::Member;
 use crate::members::admission::Terms;

@@ -7,9 +7,6 @@
 //! Invariant: a simulation runs the code of [`State::apply`], so its guard, guardrails and probation are those of a
 //! cluster. It leaves out only the work that serves the disk, readers and other supers.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::iter::Peekable;
 
 use crate::members::{Member, QueueState};

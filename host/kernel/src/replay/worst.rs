@@ -2,8 +2,6 @@
 //!
 //! A comparison of only the last standings would hide a ban that is over.
 
-use alloc::string::String;
-
 use crate::members::Member;
 use crate::{RoundId, Standing};
 

@@ -1,8 +1,5 @@
 //! One bit for each member of a queue.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 /// One bit per member, in the order of a queue.

@@ -23,9 +23,6 @@
 //! [`audit`](crate::replay::audit) repeats this for old rounds, so a change of its results needs a new feature level.
 //! Before you add an excuse, write the scenario of `tests/sim` that fails without it.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::facts::Observation;

@@ -6,8 +6,6 @@
 //!
 //! Invariant: the same arguments give the same schedule in every release, so that audits can verify old rounds.
 
-use alloc::vec::Vec;
-
 use super::OpenRound;
 use crate::base::hasher::Hasher;
 

@@ -12,8 +12,6 @@
 //! rounds if that is longer, and not after an absence has counted. So a member that is gone cannot hide behind supers
 //! that keep failing. If a member leaves while its own supers work, its first absence counts.
 
-use alloc::vec::Vec;
-
 use super::merge::{Pings, bit};
 use super::{PartialReport, SeatReport, SeatRow};
 use crate::base::limits::{LOAD_GRACE_ROUNDS, RECONNECT_GRACES, RECONNECT_SPREAD_MS};

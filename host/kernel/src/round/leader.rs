@@ -9,10 +9,8 @@
 //!
 //! Not here: leader election, the compilation of policies, and the signatures of the leader's messages.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use super::merge::{self, PartialError};
 use super::opening::RoundOpener;

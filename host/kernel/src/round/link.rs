@@ -15,8 +15,7 @@
 //!
 //! Not here: what a doubt is worth, and how long it may last. [`blame`](super::blame) decides that.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Ip;
 

@@ -5,7 +5,6 @@
 //! therefore counts, unless something else points to a lost network. Each super tests its route and its validators
 //! ([`LoneWatch`]), and the merge looks at the other supers and the listed members.
 
-use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use super::blame::{ExcuseKind, RECENT_ANSWER_ROUNDS};

@@ -18,10 +18,6 @@
 //! [`audit`](crate::replay::audit) repeats the merge and the guard of old rounds. A change of their results therefore
 //! needs a new feature level.
 
-use alloc::boxed::Box;
-use alloc::vec;
-use alloc::vec::Vec;
-
 use super::blame::{Circumstances, ExcuseKind, blame};
 use super::grace::{Grace, grace_rounds, seat_report};
 use super::lone::Lone;

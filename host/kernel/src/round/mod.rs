@@ -58,9 +58,6 @@ pub(crate) mod fixture;
 #[cfg(test)]
 mod tests;
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
 
 pub use bits::Bits;

@@ -22,9 +22,8 @@ mod messages;
 mod turns;
 mod walks;
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
-use alloc::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 pub use machine::{Machine, RoundChecks};
 use turns::Turns;

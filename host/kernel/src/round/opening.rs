@@ -12,9 +12,8 @@
 //!
 //! Invariant: both decisions depend only on what the caller passes in. This module reads no clock.
 
-use alloc::collections::VecDeque;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::{OpenRound, SeatRow};
 use crate::base::limits::{IDLE_INTERVALS, STORED_QUEUES};

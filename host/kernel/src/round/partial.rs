@@ -1,8 +1,5 @@
 //! The signed observations of one super in one round.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::{Bits, Indexed, OpenRound};

@@ -1,7 +1,7 @@
 //! Simulates a cluster in one loop: supers, followers that fail and return, and native policies. Only the clock is
 //! simulated. The rest is the kernel's own code: observers, partial reports, merge, guard, policies' columns and `apply`.
 
-use alloc::collections::BTreeMap;
+use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use test_support::seeds;

@@ -49,11 +49,8 @@ mod report;
 mod shorten;
 mod start;
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use control::ControlPing;
 pub use receive::{MessageResult, Pong};

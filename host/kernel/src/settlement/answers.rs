@@ -1,7 +1,7 @@
 //! What the answers of both policies have in common: their check, their faults, and the change of their memory.
 
-use alloc::borrow::Cow;
-use alloc::collections::BTreeSet;
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use crate::base::limits::BLOCK_MEMBERS;
 use crate::members::Member;

@@ -14,10 +14,7 @@
 //! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in
 //! the simulated state.
 
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

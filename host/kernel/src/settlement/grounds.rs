@@ -3,10 +3,6 @@
 //! They can be read from any stored settlement. Those of a ban are also stored with the ban, because a ban must be
 //! explained long after history has deleted its round.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::checks::CheckMode;

@@ -10,11 +10,7 @@
 //! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would cause the rollback of a good
 //! policy.
 
-use alloc::borrow::Cow;
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::borrow::Cow;
 
 use crate::machine::settings::Purpose;
 use crate::policies::interface::{Description, Fault, FaultKind, Slot, Tariff};

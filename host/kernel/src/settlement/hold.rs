@@ -12,8 +12,6 @@
 //!
 //! Below feature level 13, each recent exclusion uses the limit, and moves are held only while the limit is used up.
 
-use alloc::vec::Vec;
-
 use crate::members::{Absence, Member};
 use crate::policies::interface::Slot;
 use crate::round::Presence;

@@ -2,8 +2,6 @@
 //!
 //! Some policies pay only once a day or a month. So a pause counts as a stop only if it is much longer than recent ones.
 
-use alloc::string::ToString;
-
 use minicbor::{Decode, Encode};
 
 use crate::members::Member;

@@ -1,8 +1,5 @@
 //! Begins and ends the [`RoundRecord`], which history stores for each round. The steps of the settlement fill it in.
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
-
 use crate::policies::interface::Slot;
 use crate::{
     Answer, ClusterEvent, Digest, Effects, Feature, Mode, Points, RoundRecord, RowWrite, Settle, SlotDecision,

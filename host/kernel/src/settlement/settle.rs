@@ -21,10 +21,7 @@
 //! Invariants: every decoded settlement has an outcome. A member that ends the round suspended or banned is not paid. A
 //! member that left, or whose standing an operator changed since the last settlement, is not judged.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::base::cbor::Codec as _;
 use crate::checks::CheckMode;

@@ -9,11 +9,6 @@
 //! Invariants: a suspect round can only improve standings. A member that left, or whose standing an operator changed since
 //! the last settlement, is not judged. Only the host begins and ends probation.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::members::{Member, QueueState};
 use crate::policies::interface::{Description, Slot};
 use crate::policies::{MemoryPlace, STRIKES_BYTES};

@@ -2,8 +2,6 @@
 //!
 //! An honest super proposes only what [`Proof::command`] returned, so each such command shows a dishonest or faulty one.
 
-use alloc::string::String;
-
 use minicbor::{Decode, Encode};
 
 use super::Proof;

@@ -2,11 +2,7 @@
 //!
 //! A change of what is accepted here changes `apply`, and needs a new feature level.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

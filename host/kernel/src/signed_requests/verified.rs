@@ -1,8 +1,6 @@
 //! Remembers that this process has verified a proof. A leader verifies a request when it arrives, and need not repeat
 //! that in `apply`.
 
-use alloc::boxed::Box;
-
 use once_cell::race::OnceBox;
 
 use crate::Digest;

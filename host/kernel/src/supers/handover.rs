@@ -5,8 +5,6 @@
 //!
 //! A new leader makes a round suspect, and may have the same trouble. So each handover doubles the wait for the next.
 
-use alloc::vec::Vec;
-
 use crate::NodeId;
 
 /// The first handover waits for at least this many rounds, and this time in ms.

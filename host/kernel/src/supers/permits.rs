@@ -6,10 +6,6 @@
 //!
 //! Invariant: a permit belongs to the first key that uses it, and never admits that key a second time.
 
-use alloc::format;
-use alloc::string::{String, ToString as _};
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::{PERMIT_MS, PERMITS};

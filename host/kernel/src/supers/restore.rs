@@ -11,10 +11,6 @@
 //!
 //! Whatever followed the backup is lost, unless a [`recovery`] applies it again. The [`report`] tells an admin which is which.
 
-use alloc::boxed::Box;
-use alloc::string::ToString;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::base::limits::ANCESTORS;

@@ -8,11 +8,6 @@
 //! reconnect. Until it ends, their super's seat stays reserved if possible, because members store the supers that
 //! pinged them by seat.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use crate::base::limits::SEATS;
 use crate::round::SeatRow;
 use crate::{

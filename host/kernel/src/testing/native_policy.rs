@@ -1,9 +1,5 @@
 //! Small policies that need no WebAssembly. A policy is written `name` or `name:NUMBER,..`.
 
-use alloc::string::String;
-use alloc::vec;
-use alloc::vec::Vec;
-
 use crate::Standing;
 use crate::checks::exchange::Transport;
 use crate::policies::interface::{

@@ -5,8 +5,6 @@
 //!
 //! Invariant: one clock of a group moves the time by at most [`CLOCK_AGREES_MS`], whether its super leads or not.
 
-use alloc::vec::Vec;
-
 use super::{AdjustTime, ClockOffsets, offset_ms};
 use crate::base::limits::{CLOCK_AGREES_MS, CLOCK_OFF_MS, CLOCK_STEADY_MS};
 use crate::{Feature, LogIndex, Meta, RoundId};

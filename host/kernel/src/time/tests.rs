@@ -1,5 +1,3 @@
-use alloc::boxed::Box;
-
 use proptest::prelude::*;
 use test_support::seeds;
 

@@ -1,7 +1,5 @@
 //! Protocol versions, and the ranges of them that a cluster accepts.
 
-use alloc::string::ToString;
-use alloc::vec::Vec;
 use core::fmt;
 use core::str::FromStr;
 

@@ -1,9 +1,5 @@
 //! What the state stores about a member's service, and how hellos and operators change it.
 
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::{Endpoint, Host, Service};

@@ -1,4 +1,4 @@
-use alloc::collections::BTreeSet;
+use std::collections::BTreeSet;
 
 use super::*;
 use crate::checks::tests::{NOT_FOUND, PASSED};

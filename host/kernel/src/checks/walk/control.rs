@@ -3,8 +3,7 @@
 //! Only services that were working take part. One that has failed alone for some rounds causes no controls, and no
 //! doubt hides it.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::checks::result::{CheckResult, HostReason, Verdict};
 use crate::checks::service::{Endpoint, Host};

@@ -1,9 +1,5 @@
 //! Operators' decisions, and how their requests were authorized.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::Super;

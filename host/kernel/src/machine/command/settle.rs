@@ -1,8 +1,5 @@
 //! The settlement of a round: the merged report and the decisions of the policies.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::policies::interface::{Fault, Tariff};

@@ -1,7 +1,5 @@
 //! Requests that are signed with the keys of nodes and wallets.
 
-use alloc::boxed::Box;
-
 use minicbor::{Decode, Encode};
 
 use crate::signed_requests::Proof;

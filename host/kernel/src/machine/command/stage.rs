@@ -1,8 +1,5 @@
 //! Uploading and staging a policy, and reporting which supers can run it.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::{AuthMethod, Author};

@@ -1,7 +1,5 @@
 //! The rows of the change log. Like all rows of history, `apply` writes them and never reads them.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

@@ -1,8 +1,5 @@
 //! Rows of history. `apply` writes them and never reads them.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::checks::report::CheckCounts;

@@ -1,8 +1,5 @@
 //! Why a command was refused.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::members::admission::AdmissionError;

@@ -4,8 +4,6 @@
 //! releases therefore store the same bytes. That value is the default, except for a key that keeps data private. So only
 //! the default of such a key may change.
 
-use alloc::string::ToString;
-
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 
 use super::{SettingKey, Settings};
@@ -63,8 +61,7 @@ impl<'b, C> Decode<'b, C> for Settings {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::BTreeSet;
-    use alloc::vec::Vec;
+    use std::collections::BTreeSet;
 
     use super::*;
 

@@ -1,8 +1,6 @@
 //! The rows and events that a command produces while it is applied.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use super::State;
 use crate::base::limits::BLOCK_MEMBERS;
@@ -117,7 +115,7 @@ impl State {
         // Members are ordered by key, and blocks by number. If most members are needed, one pass over all of them is
         // much faster than a lookup of each.
         if let Some(last) = changed.last().filter(|_| changed.len() * BLOCK_MEMBERS as usize >= self.members.len()) {
-            let mut blocks = alloc::vec![Vec::new(); *last as usize + 1];
+            let mut blocks = vec![Vec::new(); *last as usize + 1];
             for member in self.members.values() {
                 let number = member.profile.summary().number;
                 if let Some(rows) = blocks.get_mut((number.0 / BLOCK_MEMBERS) as usize) {

@@ -1,6 +1,6 @@
 //! Rebuilds a state from its stored rows.
 
-use alloc::collections::BTreeMap;
+use std::collections::BTreeMap;
 
 use super::{NetworkGroup, State};
 use crate::RowWrite;

@@ -1,8 +1,5 @@
 //! The values that a cluster has once, in contrast to its tables.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::checks::common_cause::UsualTimes;

@@ -1,5 +1,3 @@
-use alloc::string::String;
-
 use super::*;
 use crate::checks::service::Endpoint;
 use crate::members::list::key_of;

@@ -59,7 +59,6 @@ fn ends_in_words(text: &str, words: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use alloc::format;
 
     use super::*;
     use crate::members::labels::LabelFilter;

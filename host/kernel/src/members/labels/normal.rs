@@ -2,9 +2,7 @@
 //!
 //! Policies get columns that follow from this form, so a change needs a feature. The console has a twin, `normalItems`.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use unicode_normalization::UnicodeNormalization as _;
 

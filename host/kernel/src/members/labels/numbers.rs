@@ -2,11 +2,8 @@
 //!
 //! A policy reads only digits. A super therefore converts the other forms of a number before it stores a label.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Labels, parse_number};
 use crate::base::decimal::{BILLION, Decimal};

@@ -4,11 +4,8 @@
 //!
 //! Policies compare the numbers of members. So a table never applies in part if that would leave old numbers among new ones.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

@@ -2,11 +2,8 @@
 //!
 //! After a typo in a rule or in a label, the rule would match nobody without a sign.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::table::LabelChange;
 use super::{Labels, normal_items, spelled_items};

@@ -3,11 +3,7 @@
 //! The command has only the difference, so that a small edit of a long list stays small in the history. It also has a tag of
 //! the rows from which the difference was computed. `apply` makes all of its changes or none, so a list never mixes two files.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

@@ -3,9 +3,8 @@
 //! Both belong to a member, and a row finds its member by its id. A new id or path would thus give the server a fresh
 //! start, and renumbered rows would give its ban to another server.
 
-use alloc::collections::BTreeSet;
-use alloc::string::String;
 use core::cell::OnceCell;
+use std::collections::BTreeSet;
 
 use super::rows::{ListRow, Skip};
 use crate::checks::service::Endpoint;

@@ -1,8 +1,5 @@
 //! Names a listed member by its host or URL, which people often know better than its id.
 
-use alloc::format;
-use alloc::string::{String, ToString};
-
 use crate::checks::service::Endpoint;
 use crate::members::Member;
 

@@ -1,10 +1,7 @@
 //! Turns the rows of a file into the members that it names. This needs no state, so a list can be tried without a cluster.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

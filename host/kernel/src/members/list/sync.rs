@@ -2,10 +2,7 @@
 //!
 //! A super plans with the whole list, outside of the log. [`apply`](super::apply) tests that the plan is still true.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 

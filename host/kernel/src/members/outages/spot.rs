@@ -1,7 +1,5 @@
 //! A [spot check](crate::checks::spot) begins or ends an outage at once. Only rounds confirm one.
 
-use alloc::vec;
-
 use super::{MemberRound, Outage, OutageKind};
 use crate::checks::spot::SpotCheck;
 use crate::round::facts::{Condition, Observation};

@@ -1,8 +1,7 @@
 //! Which outages began together.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use crate::RoundId;
 

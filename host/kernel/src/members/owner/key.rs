@@ -6,9 +6,6 @@
 //! The queue is sorted by key and changes only at a settlement, so that is when a key is replaced. Everything else is stored
 //! by the member's number, which stays.
 
-use alloc::string::ToString;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::{OwnerChange, RequestSequence};

@@ -1,9 +1,6 @@
 //! Planned maintenance: windows within a quota, in which policies see the flag `maintenance`. Policies decide whether
 //! the flag excuses a miss. [Operators](crate::operator::maintenance) declare windows too. See `protocol.md#maintenance`.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use minicbor::{Decode, Encode};

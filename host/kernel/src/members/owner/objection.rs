@@ -1,9 +1,5 @@
 //! An owner's objection to a ban or suspension, and the operator's answer. See `protocol.md#objections`.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::{OwnerChange, OwnerData};

@@ -1,8 +1,5 @@
 //! Earlier owners of members. History stores them, so that past earnings stay with the owner who had the node at the time.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-
 use minicbor::{Decode, Encode};
 
 use crate::{Effects, Feature, LogIndex, MemberNumber, NodeId, RowWrite, State};

@@ -1,7 +1,6 @@
 //! Gives a length to the rounds that were only counted, once the cluster has [`Feature::SafeDefaults`](crate::Feature::SafeDefaults).
 
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use super::{Calendar, DAY_HOURS, HOUR_MS, Tally};
 use crate::{Effects, RowWrite, State};

@@ -1,7 +1,5 @@
 //! The complete hours and days of one member.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::runs::Runs;

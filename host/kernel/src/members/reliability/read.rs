@@ -1,7 +1,5 @@
 //! Reads uptimes and forecasts from the state. Arrays of uptimes are for an hour, a day and a month.
 
-use alloc::vec::Vec;
-
 use super::{DAY_HOURS, HOUR_MS, MONTH_DAYS, Past, Prior, Uptime, WEEK_HOURS};
 use crate::State;
 use crate::base::limits::BLOCK_MEMBERS;

@@ -1,8 +1,6 @@
 //! A series of limited length that stores equal neighbours once. Most members are always up or always down, so their
 //! month takes a few bytes.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 #[derive(Clone, Debug, PartialEq, Eq, Default, Encode, Decode)]

@@ -12,8 +12,7 @@
 //! - The deletion of a section asks for nothing. It only withdraws a pending edit.
 //! - A return to an edit that has only waited since the slot's last decision is an edit again.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

@@ -1,5 +1,3 @@
-use alloc::format;
-
 use super::*;
 use crate::members::owner::OwnerAction;
 use crate::transcripts::world::{SimulatedRound, World, node};

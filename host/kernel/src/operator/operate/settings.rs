@@ -1,7 +1,5 @@
 //! Changes of the cluster's settings.
 
-use alloc::string::ToString;
-
 use super::Decision;
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::members::admission::AdmissionMode;

@@ -1,9 +1,6 @@
 //! Applies new settings to a copy of the state, and compares its members with those of a copy that keeps the old ones.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use super::SettingEffect;
 use crate::base::format::pluralize;

@@ -1,10 +1,6 @@
 //! Translates a new length of rounds into time. The cluster counts pay, bans and notice in rounds, so a new length
 //! changes the pay per day, and moves every date.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use super::Preview;
 use crate::base::format::{exact_duration, format_duration, format_utc, pluralize};
 use crate::policies::interface::Slot;

@@ -18,7 +18,7 @@ fn decide(world: &mut World, tag: Digest, operation: Operation) -> Outcome {
 }
 
 fn set(value: &str) -> Operation {
-    Operation::ChangeSettings(alloc::vec![SettingChange { key: "round.interval_ms".into(), value: value.into() }])
+    Operation::ChangeSettings(vec![SettingChange { key: "round.interval_ms".into(), value: value.into() }])
 }
 
 #[test]

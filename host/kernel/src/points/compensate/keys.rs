@@ -3,8 +3,6 @@
 //! Every command writes the meta row, so the keys have a row of their own. Keyframes copy that row, so the keys are
 //! shortened and their number is limited. Keys from earlier feature levels stay in the meta row.
 
-use alloc::vec::Vec;
-
 use minicbor::data::Type;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 

@@ -3,8 +3,6 @@
 //! Supers that start from an old copy of their disks cannot know which payouts they have lost, and would pay those points
 //! again. The payer does know, so the cluster closes a payout only if both agree on the one before it.
 
-use alloc::format;
-
 use super::{PayoutError, PayoutRequest};
 use crate::{Feature, Rejection, State};
 

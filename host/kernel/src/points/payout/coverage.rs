@@ -1,8 +1,7 @@
 //! Which payouts have paid the points of a period. A period can have several: points wait for an address or a minimum, and a
 //! returned row is paid again.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Payout, PayoutRow};
 use crate::{NodeId, State};

@@ -1,7 +1,6 @@
 //! Each member's own last payment, with which a preview compares its address.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Payout, PayoutRow};
 use crate::points::address::PayoutAddress;

@@ -4,7 +4,7 @@
 //! the start, so its points wait for the next payout. The digest and the amounts of all other rows thus stay as they were signed,
 //! and no member can hold up the pay of the others.
 
-use alloc::collections::BTreeMap;
+use std::collections::BTreeMap;
 
 use super::{Payout, PayoutRequest, PayoutRow};
 use crate::policies::approval::Scope;

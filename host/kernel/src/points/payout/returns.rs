@@ -4,11 +4,7 @@
 //! The state has no rows, so the command carries them. `apply` lets no position return twice, and no more points return than
 //! were paid. An audit compares the returned points with the stored rows.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

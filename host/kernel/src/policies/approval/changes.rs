@@ -3,11 +3,6 @@
 //! An operation that lacks approvals is refused, and leaves a numbered request that describes it in plain words. Approvers
 //! sign the number and the words. The same operation then passes once. A request whose operation would get other words is void.
 
-use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::words::{CLOSE_SUMMARY, Words};

@@ -3,11 +3,8 @@
 //! Invariant: the words are all that binds an approval, so operations that an operator can give different effects have
 //! different words. They are stored, and changing them needs a new feature level.
 
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt::Display;
+use std::collections::BTreeMap;
 
 use crate::base::format::{format_utc, pluralize};
 use crate::base::limits::APPROVAL_RECEIVERS;
@@ -157,7 +154,7 @@ pub fn rows_line(digest: Digest) -> String {
 }
 
 /// The keys or addresses that get the most points, and the sum of the others. Names are left out, because nodes choose them.
-fn receivers<R: Ord + Display>(payments: impl Iterator<Item = (R, Points)>) -> alloc::vec::IntoIter<String> {
+fn receivers<R: Ord + Display>(payments: impl Iterator<Item = (R, Points)>) -> std::vec::IntoIter<String> {
     let mut sums = BTreeMap::new();
     for (receiver, points) in payments {
         let sum = sums.entry(receiver).or_insert(Points::ZERO);

@@ -4,9 +4,6 @@
 //! Invariant: answers are checked with the code that settlements use ([`judgement_delta`], [`reward_delta`]). A
 //! repeated call therefore has the same fault as in its round.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::policies::encode_delta;
 use crate::policies::interface::{
     Call, Description, Evaluation, Fault, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement,

@@ -88,7 +88,7 @@ fn install_policy(state: &mut State, slot: Slot, policy: Digest, description: &D
         unready_validators: Vec::new(),
         slot,
         component: policy,
-        config: alloc::format!("{{\"slot\":\"{slot}\"}}"),
+        config: format!("{{\"slot\":\"{slot}\"}}"),
         config_digest: policy,
         description: description.clone(),
         ready_seats: Vec::new(),

@@ -1,8 +1,5 @@
 //! The extra columns that a policy may request by name.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use super::labels::{Groups, LabelColumn};
 use super::table;
 use crate::checks::result::{CheckOutcome, CheckResult};
@@ -160,5 +157,5 @@ pub fn is_extra(name: &str) -> bool {
 
 pub(in crate::policies) fn extra_column(name: &str, state: &State, report: &Report) -> Vec<i64> {
     // Admission rejects all other names.
-    Extra::parse(name).map_or_else(|| alloc::vec![0; report.len()], |extra| extra.values(state, report))
+    Extra::parse(name).map_or_else(|| vec![0; report.len()], |extra| extra.values(state, report))
 }

@@ -1,8 +1,6 @@
 //! The extra columns for labels. A column has only numbers, so its name says what the policy wants to know.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use super::Extra;
 use crate::members::labels::{LabelFilter, check_key, items, normal_items, parse_number};

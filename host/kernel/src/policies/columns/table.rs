@@ -1,7 +1,5 @@
 //! The table of the extra columns, each with its feature. A name is valid only if it matches a row.
 
-use alloc::string::String;
-
 use super::extra::{CheckField, Extra, Observed};
 use super::labels::LabelColumn;
 use crate::{Feature, Seat, readings};

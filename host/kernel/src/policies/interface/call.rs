@@ -1,9 +1,5 @@
 //! The inputs of a policy: one round's columns, and their digest.
 
-use alloc::string::ToString;
-use alloc::vec;
-use alloc::vec::Vec;
-
 use super::columns::hash_bytes;
 use super::{Column, Description, Members, Slot};
 use crate::base::hasher::Hasher;

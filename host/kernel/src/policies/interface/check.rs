@@ -28,8 +28,8 @@ pub fn check_judgement(judgement: &Judgement, population: usize, description: &D
 pub(crate) fn check_standing_codes(codes: &[u8]) -> Result<(), Fault> {
     let Some((at, code)) = codes.iter().enumerate().find(|(_, code)| **code > 3) else { return Ok(()) };
     let text = match code {
-        4 => alloc::format!("standing[{at}] is 4 (probation), which only the host gives"),
-        code => alloc::format!("standing[{at}] is {code}; the codes are 0 good, 1 warned, 2 suspended, 3 banned"),
+        4 => format!("standing[{at}] is 4 (probation), which only the host gives"),
+        code => format!("standing[{at}] is {code}; the codes are 0 good, 1 warned, 2 suspended, 3 banned"),
     };
     Err(Fault::new(FaultKind::Code, &text))
 }
@@ -37,10 +37,9 @@ pub(crate) fn check_standing_codes(codes: &[u8]) -> Result<(), Fault> {
 pub(crate) fn check_lengths(columns: &[(&str, usize)], population: usize) -> Result<(), Fault> {
     match columns.iter().find(|(_, len)| *len != population) {
         None => Ok(()),
-        Some((name, len)) => Err(Fault::new(
-            FaultKind::Length,
-            &alloc::format!("`{name}` has {len} entries for a population of {population}"),
-        )),
+        Some((name, len)) => {
+            Err(Fault::new(FaultKind::Length, &format!("`{name}` has {len} entries for a population of {population}")))
+        }
     }
 }
 
@@ -53,7 +52,7 @@ fn check_memory_length(len: usize, population: usize, description: &Description)
     let bytes = description.memory_bytes;
     Err(Fault::new(
         FaultKind::Length,
-        &alloc::format!("`memory` has {len} bytes; {population} members of {bytes} bytes are {expected}"),
+        &format!("`memory` has {len} bytes; {population} members of {bytes} bytes are {expected}"),
     ))
 }
 
@@ -61,9 +60,8 @@ pub(crate) fn check_reason_codes(codes: &[u16], description: &Description) -> Re
     let known = description.reasons.len();
     match codes.iter().enumerate().find(|(_, code)| usize::from(**code) > known) {
         None => Ok(()),
-        Some((at, code)) => Err(Fault::new(
-            FaultKind::Code,
-            &alloc::format!("reasons[{at}] is {code}, but `describe` lists {known} reasons"),
-        )),
+        Some((at, code)) => {
+            Err(Fault::new(FaultKind::Code, &format!("reasons[{at}] is {code}, but `describe` lists {known} reasons")))
+        }
     }
 }

@@ -1,8 +1,5 @@
 //! The columns of the members. A macro lists them once, and generates all code that must handle every column.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use crate::base::hasher::Hasher;
 
 /// An extra column that a policy requested.

@@ -1,6 +1,5 @@
 //! The ways in which a policy can fail.
 
-use alloc::string::String;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

@@ -6,8 +6,6 @@
 //!
 //! Invariant: no rollback deletes anything, because nobody is asked. An activation can, after a [warning](Handover::warnings).
 
-use alloc::vec::Vec;
-
 use super::layout::{Fit, FitKind, Layout};
 use super::memories::{Memories, PresentMemory, SavedMemory};
 use super::schema::MemorySchema;

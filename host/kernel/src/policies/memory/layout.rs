@@ -7,8 +7,6 @@
 //!
 //! A row has the size of the newest schema. An earlier one reads and writes its first bytes, and the rest waits.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::schema::MemorySchema;

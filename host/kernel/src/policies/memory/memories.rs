@@ -2,8 +2,6 @@
 //!
 //! In the ban slot, the members' strikes are a part of each memory. A saved row ends with them.
 
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use super::layout::Layout;

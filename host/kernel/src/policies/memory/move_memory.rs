@@ -1,7 +1,6 @@
 //! Moves the bytes of a slot's memories as a [`Handover`] says.
 
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use super::handover::{Handover, Source};
 use super::layout::Layout;

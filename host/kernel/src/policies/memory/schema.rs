@@ -10,7 +10,6 @@
 //!
 //! A declaration reads as a chain. In `v3 extends v2 adds to v1`, version 3 shares its memory with neither.
 
-use alloc::string::String;
 use core::fmt;
 
 use minicbor::{Decode, Encode};

@@ -1,7 +1,7 @@
 //! Counts the copies of sealed records from the validators' reports.
 
-use alloc::collections::BTreeMap;
 use core::ops::RangeInclusive;
+use std::collections::BTreeMap;
 
 use super::*;
 use crate::LogIndex;

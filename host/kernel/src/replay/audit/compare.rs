@@ -5,12 +5,8 @@
 //!
 //! Texts that the host writes for people are not compared, because their wording differs between releases.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt::{Debug, Display};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Auditor, Difference, Stop};
 use crate::members::{Member, Profile};

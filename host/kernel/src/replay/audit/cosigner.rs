@@ -6,8 +6,7 @@
 //! Invariants: a validator signs only for rounds that it has checked. It stores its checkpoint before it signs, and
 //! signs nothing new up to that round, so it never signs two statements for one round.
 
-use alloc::collections::{BTreeSet, VecDeque};
-use alloc::vec::Vec;
+use std::collections::{BTreeSet, VecDeque};
 
 use minicbor::{Decode, Encode};
 
@@ -218,7 +217,7 @@ impl Cosigner {
         let Some(anchor) = self.anchor.as_ref().filter(|anchor| anchor.round == round) else { return Ok(()) };
 
         compare::statement(&StatementTree::of(state).statement, anchor).map_err(|mut found| {
-            found.subject = alloc::format!("history changed after it was checked, {}", found.subject);
+            found.subject = format!("history changed after it was checked, {}", found.subject);
             found.at(round, index)
         })?;
 

@@ -4,12 +4,8 @@
 //! and the reward policy again and compares their decisions. A call for which the leader recorded a fault is not
 //! run again: only its input is compared.
 
-use alloc::boxed::Box;
-use alloc::collections::VecDeque;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
@@ -154,7 +150,7 @@ fn presences(report: &Report) -> Vec<Presence> {
 }
 
 fn check_outcomes(report: &Report) -> Vec<&'static str> {
-    let Some(checks) = &report.checks else { return alloc::vec!["none"; report.len()] };
+    let Some(checks) = &report.checks else { return vec!["none"; report.len()] };
     (0..report.len()).map(|at| checks.outcome(at).name()).collect()
 }
 

@@ -4,9 +4,7 @@
 //! balance at the start, rewards of rounds whose policies did not run here, and points that a restore has issued again.
 //! Points leave a balance in the order in which they came, so the underived ones count as paid first.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::machine::attachment::Attachment;
 use crate::members::Member;

@@ -1,9 +1,6 @@
 //! Evaluates a sealed batch again, if its policy reads the facts about authors. Validators get these facts from the
 //! leader, and cannot verify them before they sign. Re-execution derives them from the log.
 
-use alloc::boxed::Box;
-use alloc::format;
-
 use super::{Auditor, Difference, Policies, Stop};
 use crate::policies::interface::{Fault, Policy};
 use crate::records::review::{POLICY_FAULT, Review, review_checked};

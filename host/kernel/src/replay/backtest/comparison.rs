@@ -1,8 +1,7 @@
 //! Compares the scores of two runs, to find the members that a candidate policy treats differently than the baseline.
 
-use alloc::borrow::Cow;
-use alloc::vec::Vec;
 use core::cmp::{Ordering, Reverse};
+use std::borrow::Cow;
 
 use super::score::Stay;
 use super::{MemberScore, Score};

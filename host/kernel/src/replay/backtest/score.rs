@@ -3,9 +3,7 @@
 //! A [`Score`] has one row for each member, a [`MemberScore`], and [`Sample`]s for plots. An exclusion stays *open*
 //! until a [`Sighting`] of the member shows whether it came back. [`Exclusions`] counts these results.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use crate::members::Member;
 use crate::policies::interface::{Fault, Slot};

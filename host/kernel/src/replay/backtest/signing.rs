@@ -3,10 +3,8 @@
 //! Replaying the log gives each sealed batch as a [`PastBatch`]. A [`SigningScore`] then compares a policy's verdicts
 //! on it with those of a baseline.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::policies::interface::{Fault, FaultKind, Policy};
 use crate::records::certificate::Verdict;

@@ -3,11 +3,6 @@
 //! The cluster reads the trace one round ahead, so that a node can join before the first round in which it is up. A
 //! node joins again in the same way after a ban. It never says goodbye.
 
-use alloc::boxed::Box;
-use alloc::string::String;
-use alloc::vec;
-use alloc::vec::Vec;
-
 use super::Score;
 use crate::policies::PolicyRow;
 use crate::policies::interface::{Slot, presence};

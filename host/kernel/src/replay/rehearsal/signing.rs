@@ -1,11 +1,9 @@
 //! Tries a staged signing policy on the latest signed records, so that a mistake shows before the activation. Later is
 //! too late: a refusal is final, and this slot has no automatic rollback, because any author could trigger one.
 
-use alloc::collections::BTreeMap;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::State;
 use crate::base::format::pluralize;

@@ -1,4 +1,4 @@
-use alloc::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};

@@ -3,9 +3,6 @@
 //! A round can open before the previous one is settled. That settlement can add or remove members, so a position in a
 //! partial report may differ from the member's position now.
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use crate::NodeId;
 
 /// Maps positions between two queues. Both are in ascending order of key.

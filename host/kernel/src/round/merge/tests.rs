@@ -1,4 +1,4 @@
-use alloc::collections::BTreeSet;
+use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use test_support::seeds;

@@ -1,6 +1,5 @@
 //! The checks that a partial report must pass before it is merged.
 
-use alloc::string::{String, ToString};
 use core::fmt;
 
 use crate::base::envelope::{PARTIAL_TYPE, verify};

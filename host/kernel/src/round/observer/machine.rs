@@ -1,7 +1,6 @@
 //! The questions that an [`Observer`](super::Observer) asks about the world outside of the kernel.
 
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use crate::checks::report::PartialChecks;
 use crate::checks::walk::CheckPlan;

@@ -8,7 +8,7 @@
 //! begins with the first answer and not with the ping, so a late pair is harmless too. A follower that answers once
 //! is never out of turn, whatever the network does.
 
-use alloc::collections::BTreeMap;
+use std::collections::BTreeMap;
 
 use crate::{NodeId, RoundId, Term};
 

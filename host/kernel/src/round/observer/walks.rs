@@ -1,9 +1,6 @@
 //! Starts, advances and finishes the walks of a super.
 
-use alloc::boxed::Box;
-use alloc::string::ToString;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
 
 use super::{Action, AnnouncedRound, FinishedWalk, Machine, Observer, RoundChecks};
 use crate::round::lone::Surroundings;

@@ -1,6 +1,6 @@
 //! The machine of a simulated super, as its observer sees it.
 
-use alloc::sync::Arc;
+use std::sync::Arc;
 
 use super::*;
 use crate::Ip;

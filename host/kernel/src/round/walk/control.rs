@@ -4,8 +4,6 @@
 //! can doubt the whole round. Any other doubt is [`fact::LINK_DOUBTED`], which excuses only that member. Otherwise two
 //! dead followers on IPv6 would stop the judgement of all others.
 
-use alloc::vec::Vec;
-
 use super::draw::Draw;
 use super::{MessageResult, ObservedMember, PingOut, PingState, ScheduledPing, Walk};
 use crate::NodeId;

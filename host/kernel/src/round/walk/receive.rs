@@ -1,7 +1,5 @@
 //! Handles messages from members during a walk: answers, facts and floods.
 
-use alloc::string::String;
-
 use super::{PingState, Walk};
 use crate::base::limits::{PONG_ADDRESS_CHARS, UNSOLICITED_MESSAGES};
 use crate::members::is_printable;

@@ -1,8 +1,5 @@
 //! Builds a super's partial report when its walk is over.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use super::{Carry, PingState, ScheduledPing, Walk};
 use crate::base::limits::REPORT_ADDRESSES;
 use crate::round::link::Doubts;

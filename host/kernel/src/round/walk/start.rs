@@ -1,9 +1,7 @@
 //! The inputs of a walk, and the functions that read them from the state.
 
-use alloc::collections::BTreeSet;
-use alloc::string::String;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::base::limits::VOID_LAG_DIVISOR;
 use crate::readings::ReadingNames;

@@ -1,5 +1,3 @@
-use alloc::vec::Vec;
-
 use super::{BanOrigin, LastBan};
 use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{

@@ -1,6 +1,6 @@
 //! What the manual promises of the guardrails, with the default settings.
 
-use alloc::collections::BTreeSet;
+use std::collections::BTreeSet;
 
 use super::*;
 use crate::members::QueueState;

@@ -1,7 +1,5 @@
 //! Turns a request and its ruling into a member's new standing, and stores that.
 
-use alloc::string::ToString;
-
 use super::judgement_applies;
 use super::request::StandingRequest;
 use crate::members::{Hot, Member};

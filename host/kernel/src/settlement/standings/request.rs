@@ -4,9 +4,6 @@
 //! member's misses. A policy that cleared its memory of the member with the first request cannot do so. The host then
 //! stores the ban until it may take effect ([`Hot::pending_ban`](crate::members::Hot::pending_ban)).
 
-use alloc::vec;
-use alloc::vec::Vec;
-
 use super::judgement_applies;
 use crate::members::{Member, PendingBan};
 use crate::round::Presence;

@@ -6,7 +6,7 @@
 //!
 //! Invariant: in a suspect round no member gets a strike or a worse standing.
 
-use alloc::collections::BTreeSet;
+use std::collections::BTreeSet;
 
 use crate::members::Member;
 use crate::policies::interface::Slot;

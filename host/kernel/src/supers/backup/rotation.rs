@@ -3,7 +3,6 @@
 //! A backup has a *gap* if it lacks sealed records. A timer retries such a run many times a day, and must not push the
 //! complete backups out of the folder.
 
-use alloc::vec::Vec;
 use core::num::NonZeroUsize;
 
 /// The positions of the earlier backups to delete. `earlier_gaps` says for each one, oldest first, whether it has a gap.

@@ -1,5 +1,3 @@
-use alloc::vec::Vec;
-
 use super::*;
 use crate::transcripts::world::{World, node};
 use crate::{Command, Operate, Operation, Settings, Super, testing};

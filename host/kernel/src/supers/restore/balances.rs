@@ -3,8 +3,7 @@
 //! Invariant: each point that the backup or the files know of is in one balance or in one payout. The exception is a point that
 //! both sides of a fork have spent, and that no wallet can give back. The report lists it as a conflict.
 
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use super::branches::{Corrections, Totals};
 use super::recovery::Recovery;

@@ -3,8 +3,7 @@
 //! A restore without the latest files forks the cluster, and each side then has points that the other lacks. Two balances do not
 //! show how many points they share. So each restore stores what every earlier incarnation has added to each account.
 
-use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

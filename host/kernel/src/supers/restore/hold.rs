@@ -7,10 +7,7 @@
 //! because only a new incarnation has unused numbers for rounds and records. A validator's word holds payouts. Records
 //! stop too if it has the certificate of a batch that the cluster lacks.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString as _};
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

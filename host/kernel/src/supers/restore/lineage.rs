@@ -1,7 +1,5 @@
 //! Decides whether a restore has replaced the incarnation that a super still runs.
 
-use alloc::vec::Vec;
-
 use crate::{ClusterId, Genesis, State};
 
 /// An incarnation of a cluster, and where it comes from.

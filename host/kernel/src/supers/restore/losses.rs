@@ -3,10 +3,7 @@
 //! Each table and each row is taken apart without `..`, so a new field does not compile until this file compares it, or says
 //! why it need not.
 
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use super::report::{Difference, Subject};
 use crate::base::format::{format_utc, pluralize};

@@ -7,10 +7,8 @@
 //!
 //! Invariant: the active policy goes on with the present memory of the files, or the report names a memory as lost.
 
-use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use minicbor::{Decode, Encode};
 

@@ -3,10 +3,8 @@
 //! The cluster knows how far it includes each earlier log. The commands beyond that point are executed again, because only
 //! their outcomes show which of them have changed anything. [Payouts](super::payouts) are compared directly.
 
-use alloc::collections::BTreeSet;
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
 use core::fmt;
+use std::collections::BTreeSet;
 
 use super::branches::LogEnd;
 use super::report::EXAMPLES;

@@ -2,9 +2,7 @@
 //!
 //! Log positions cannot tell. A super that starts from an old copy of its disk uses the same terms and indexes for other entries.
 
-use alloc::collections::BTreeSet;
-use alloc::format;
-use alloc::string::String;
+use std::collections::BTreeSet;
 
 use crate::base::hasher::Hasher;
 use crate::base::limits::PAYOUT_NAME_CHARS;

@@ -6,11 +6,8 @@
 //! After a [fork](super::branches), the later state lacks a part of the backup. Nothing then shows which of two decisions is the
 //! newer one. So the backup's decisions stay, and the later state only adds members, protections, payouts and points.
 
-use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
-use alloc::vec::Vec;
 use core::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::branches::{self, BRANCH_ROWS, Branch, Corrections, Totals};
 use super::recovery::{ClaimAgain, Recovery};

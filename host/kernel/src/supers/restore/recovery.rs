@@ -3,11 +3,7 @@
 //! Each step is a command, so that an audit derives the same state. Steps carry no signatures of owners or approvers. They are
 //! therefore accepted only between the restore and the first leader.
 
-use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
+use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 

@@ -1,8 +1,5 @@
 //! What followed the backup of a restored cluster. The cluster closes no payout until an admin has confirmed this report.
 
-use alloc::string::{String, ToString};
-use alloc::vec::Vec;
-
 use minicbor::{Decode, Encode};
 
 use crate::machine::attachment::Attachment;

@@ -4,8 +4,7 @@
 //! in between, and their files do not show whether a client was told of the seal. So a restore keeps the latest seals, and the
 //! leader sends them again. A record then counts as lost only if no validator has its contents.
 
-use alloc::collections::BTreeSet;
-use alloc::vec::Vec;
+use std::collections::BTreeSet;
 
 use super::recovery::Recovery;
 use crate::base::limits::OPEN_BATCHES;

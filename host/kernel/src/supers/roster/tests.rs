@@ -1,5 +1,3 @@
-use alloc::vec;
-
 use super::*;
 use crate::members::Absence;
 use crate::round::{OpenRound, SeatReport, fact};

@@ -1,7 +1,5 @@
 //! Recovers the subjects of the rows that releases up to 0.6.0 wrote, which have only texts. New subjects need no code here.
 
-use alloc::vec::Vec;
-
 use super::{ChangeLogEntry, ChangeSubject, PolicyStep};
 use crate::{NodeId, RoundId};
 

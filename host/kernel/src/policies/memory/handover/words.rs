@@ -1,9 +1,5 @@
 //! Describes a [`Handover`] to the operator.
 
-use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use super::{Handover, IncomingMemory, Source};
 use crate::base::format::{format_duration, pluralize};
 use crate::policies::memory::layout::FitKind;

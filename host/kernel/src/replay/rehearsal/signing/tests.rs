@@ -1,7 +1,5 @@
 //! The rehearsal of a signing policy.
 
-use alloc::vec;
-
 use super::*;
 use crate::Settings;
 use crate::policies::interface::{Description, FaultKind};

@@ -1,8 +1,5 @@
 //! The lines that the steps of a recovery add to the report.
 
-use alloc::format;
-use alloc::vec::Vec;
-
 use super::Recovery;
 use crate::SettingChange;
 use crate::base::format::{format_utc, pluralize};
