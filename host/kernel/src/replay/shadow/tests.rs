@@ -421,7 +421,7 @@ fn a_shadow_keeps_its_own_policy_and_follows_the_other_slot() {
     cluster.shadow = Shadow::begin(state.clone(), Slot::Ban, own, &state.policies[&own]);
     cluster.index = state.meta.applied;
 
-    let activation = crate::Operation::ActivateAll { policies: vec![pay, ban], round: None, emergency: true };
+    let activation = Operation::ActivateAll { policies: vec![pay, ban], round: None, emergency: true };
     cluster.apply(testing::operate(activation, "", cluster.world.now_ms));
     cluster.world.now_ms += cluster.world.state.meta.settings.interval_ms;
     let settlement = cluster.world.settlement(&SimulatedRound::default());
