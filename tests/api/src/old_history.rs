@@ -73,7 +73,7 @@ impl OldHistory {
         let Self { store, disks, options, .. } = self;
         drop(store);
 
-        let rig = Rig::with_options(&disks, options).await;
+        let rig = Box::pin(Rig::with_options(&disks, options)).await;
         rig.raise_level(FeatureLevel::NEWEST).await;
         rig
     }
