@@ -3,6 +3,7 @@
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
+//! - [`action`] has the steps that hints suggest, with one table of their commands and routes.
 //! - [`events`] has the data of events.
 //! - [`sorting`] has the orders of sorted lists.
 //! - [`pool`] has the URLs of services, and the mirror list.
@@ -17,6 +18,7 @@
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
 
+pub mod action;
 pub mod directory;
 pub mod envelope;
 pub mod events;
