@@ -51,6 +51,8 @@ async fn a_new_config_shows_its_differences_from_the_preview_to_the_rollback() {
     activate(&mut rig, &staged).await;
     let activation = last_change(&rig, "topic=policies").await;
     assert_eq!((&activation["kind"], &activation["diff"]), (&json!("activation"), &preview["diff"]));
+    let round = activation["round"].as_u64().unwrap();
+    assert!(activation["what"].as_str().unwrap().contains(&format!("from round {round}")), "{activation}");
     let label = format!("ban-strikes ({})", &staged["digest"].as_str().unwrap()["sha256:".len()..][..8]);
     assert!(activation["text"].as_str().unwrap().starts_with(&format!("activated the ban policy {label} in place")));
 

@@ -62,6 +62,8 @@ pub struct ChangeView {
     pub routine: bool,
     /// The slot of a change of policies; otherwise null.
     pub slot: Option<String>,
+    /// The first round of the new policy, for an activation or a rollback; otherwise null.
+    pub round: Option<u64>,
     /// The name of a payout that was closed or returned; otherwise null.
     pub payout: Option<String>,
     /// The nodes that `text` names.
@@ -289,6 +291,11 @@ impl ChangeView {
                     | (Some(PolicyStep::Staged), Some(AuthMethod::File))
             ),
             slot: slot.map(|slot| slot.name().into()),
+            round: if let Some(PolicyStep::Scheduled { round, .. } | PolicyStep::Returned(round)) = step {
+                Some(round.0)
+            } else {
+                None
+            },
             payout: if let Some(ChangeSubject::Payout(name) | ChangeSubject::PayoutReturn(name)) = subject {
                 Some(name)
             } else {

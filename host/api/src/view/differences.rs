@@ -35,6 +35,12 @@ pub struct Difference {
     pub text: String,
     /// What the key means; null if that is not known.
     pub meaning: Option<String>,
+    /// `text` without the hashes of two components, if their names or versions tell them apart; otherwise missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub short_text: Option<String>,
+    /// Whether only the replaced kind of policy has this key; missing if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub obsolete: bool,
 }
 
 /// One side of a difference.
@@ -69,7 +75,14 @@ impl Difference {
         };
 
         let text = format!("{}: {from} → {to}{readable}", plain::shortened(key, VALUE_BYTES));
-        Self { key: key.into(), old: old.value, new: new.value, text, meaning: meaning.map(Into::into) }
+        Self {
+            key: key.into(),
+            old: old.value,
+            new: new.value,
+            text,
+            meaning: meaning.map(Into::into),
+            ..Self::default()
+        }
     }
 
     /// The difference of one setting, from its values as text. `before` and `after` have the other settings.
@@ -107,7 +120,10 @@ impl Difference {
                 readable: None,
                 missing: "none",
             };
-            differences.push(Self::new(COMPONENT_KEY, side(old), side(new), Some("the code of the policy")));
+            let difference = Self::new(COMPONENT_KEY, side(old), side(new), Some("the code of the policy"));
+            let titles = old.map(PolicyParts::title).zip(new.map(PolicyParts::title)).filter(|(old, new)| old != new);
+            let short_text = titles.map(|(old, new)| format!("{COMPONENT_KEY}: {old} → {new}"));
+            differences.push(Self { short_text, ..difference });
         }
 
         let Some(new) = new else { return differences };
@@ -120,7 +136,9 @@ impl Difference {
             let before = old.side(key, missing, interval_ms);
             let after = new.side(key, missing, interval_ms);
             if before.value != after.value {
-                differences.push(Self::new(key, before, after, new.meaning(key).or_else(|| old.meaning(key))));
+                let obsolete = !is_same_name && after.value.is_null();
+                let difference = Self::new(key, before, after, new.meaning(key).or_else(|| old.meaning(key)));
+                differences.push(Self { obsolete, ..difference });
             }
         }
 
@@ -172,10 +190,13 @@ impl PolicyParts<'_> {
         }
     }
 
+    fn title(self) -> String {
+        format!("{} {}", self.description.name, self.description.version)
+    }
+
     fn component_text(self) -> String {
-        let Description { name, version, .. } = self.description;
         let digest = self.component.to_string();
-        format!("{name} {version} [{}]", digest.trim_start_matches("sha256:").get(..8).unwrap_or_default())
+        format!("{} [{}]", self.title(), digest.trim_start_matches("sha256:").get(..8).unwrap_or_default())
     }
 }
 
@@ -365,6 +386,22 @@ mod tests {
     fn another_component_comes_first() {
         let texts = texts((b"a", "first", r#"{"x":1}"#), (b"b", "second", r#"{"y":true}"#));
         assert_eq!(texts, ["(component): first 1 [ca978112] → second 1 [3e23e816]", "x: 1 → none", "y: none → true"]);
+    }
+
+    #[test]
+    fn only_another_kind_of_policy_has_a_short_text_and_obsolete_keys() {
+        let marks = |name: &str| {
+            let describe =
+                |name: &str| Description { name: name.into(), version: "1".into(), ..Description::default() };
+            let old =
+                PolicyParts { component: Digest::of(b"a"), config: r#"{"x":1}"#, description: &describe("first") };
+            let new = PolicyParts { component: Digest::of(b"b"), config: "{}", description: &describe(name) };
+            let differences = Difference::of_policies(Some(old), Some(new), 10_000);
+            differences.into_iter().map(|difference| (difference.short_text, difference.obsolete)).collect::<Vec<_>>()
+        };
+
+        assert_eq!(marks("first"), [(None, false), (None, false)]);
+        assert_eq!(marks("second"), [(Some("(component): first 1 → second 1".into()), false), (None, true)]);
     }
 
     #[test]

@@ -97,7 +97,8 @@ fn points(count: i64) -> String {
 /// An entry of the change log with its reason.
 pub fn change_text(change: &ChangeView) -> String {
     let text = &change.text;
-    let further = change.diff.iter().map(|difference| difference.text.as_str()).filter(|line| !text.contains(*line));
+    // The text of a setting is its difference already.
+    let further = change.diff.iter().filter(|_| change.kind != "setting").map(|difference| difference.text.as_str());
     let parts: Vec<&str> = std::iter::once(text.as_str()).chain(further).collect();
     let reason = change.reason.as_ref().map(|reason| format!("; reason: {reason}")).unwrap_or_default();
     parts.join("; ") + &reason

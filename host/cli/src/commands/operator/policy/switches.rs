@@ -30,13 +30,16 @@ impl PolicySwitch {
             return None;
         }
 
-        // All releases write this text alike, because they parse it.
-        let (_, rest) = change.what.split_once("from round ")?;
-        let round = RoundId(rest.split(';').next()?.parse().ok()?);
+        let round = RoundId(change.round.or_else(|| round_from_last_release(&change.what))?);
         let is_rollback = change.kind != "activation";
         let replaced = change.replaced.map(|policy| *policy);
         Some(Self { from: change.from?, to: change.to?, round, is_rollback, replaced })
     }
+}
+
+/// A super of release 0.15.0 sends the round only in the text.
+fn round_from_last_release(what: &str) -> Option<u64> {
+    what.split_once("from round ")?.1.split(';').next()?.parse().ok()
 }
 
 /// The switches of a slot, as far as they were read.
@@ -77,7 +80,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_switch_has_its_first_round_and_belongs_to_its_slot() {
+    fn the_first_round_of_a_switch_does_not_depend_on_its_text() {
+        let change = ChangeView {
+            what: "from round 1".into(),
+            kind: "activation".into(),
+            slot: Some("ban".into()),
+            from: Some("old".into()),
+            to: Some("new".into()),
+            round: Some(12),
+            ..ChangeView::default()
+        };
+        assert_eq!(PolicySwitch::of(change, Slot::Ban).map(|switch| switch.round), Some(RoundId(12)));
+    }
+
+    #[test]
+    fn a_switch_of_the_last_release_has_its_first_round_and_belongs_to_its_slot() {
         let round_of = |step, kind: &'static str, slot| {
             let change = ChangeView {
                 what: ChangeSubject::Policy(Slot::Ban, step).to_string(),

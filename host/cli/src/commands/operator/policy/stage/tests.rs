@@ -31,20 +31,10 @@ fn staging_offers_one_next_step() {
 }
 
 #[test]
-fn components_have_hashes_only_if_nothing_else_tells_them_apart() {
-    for (new, expected) in [
-        ("second 1 [3e23e816]", "(component): first 1 → second 1"),
-        ("first 1 [3e23e816]", "(component): first 1 [ca978112] → first 1 [3e23e816]"),
-    ] {
-        let difference = Difference {
-            key: COMPONENT_KEY.into(),
-            old: "first 1 [ca978112]".into(),
-            new: new.into(),
-            text: format!("(component): first 1 [ca978112] → {new}"),
-            meaning: None,
-        };
-        assert_eq!(changes_text(&[difference]), format!("compared with the active policy:\n  {expected}\n"));
-    }
+fn a_difference_is_shown_with_its_short_text() {
+    let short_text = Some("(component): first 1 → second 1".into());
+    let difference = Difference { text: "with hashes".into(), short_text, ..Difference::default() };
+    assert_eq!(changes_text(&[difference]), "compared with the active policy:\n  (component): first 1 → second 1\n");
 }
 
 #[test]
@@ -113,7 +103,7 @@ fn the_options_of_an_activation_need_activate() {
 fn an_activation_is_followed_by_the_changes_without_the_digest_or_obsolete_keys() {
     let diff = vec![
         Difference { key: COMPONENT_KEY.into(), text: "(component): a → b".into(), ..Difference::default() },
-        Difference { text: "json: false → none".into(), ..Difference::default() },
+        Difference { text: "json: false → none".into(), obsolete: true, ..Difference::default() },
         Difference { text: "ban: 40 → default".into(), ..Difference::default() },
         Difference { text: "warn: none → 1".into(), new: Value::from(1), ..Difference::default() },
     ];
