@@ -13,6 +13,8 @@ mod visitors;
 
 use std::path::Path;
 
+use api::action::{Action, ActionKind, Machine};
+use api::hint;
 use api::view::CertificateView;
 use cluster::kit::strikes::LENIENT;
 use cluster::kit::{
@@ -117,9 +119,26 @@ fn every_screen_fits_a_phone(tab: &mut Tab, api: &str) {
     tab.assert_no_problems(&[]);
 }
 
+/// The tab must show a super.
+fn actions_are_links_or_commands(tab: &mut Tab) {
+    let doctor = Action::from(ActionKind::Doctor).on_node(Machine::Super, "s-2");
+    let parts = json!(hint!["see ", ActionKind::ListNodes, hint![", add ", ActionKind::Force], ", or run ", doctor]);
+    let shown = format!(
+        "Promise.all([import('./console/vendor/preact.js'), import('./console/parts/basics.js')])
+        .then(([{{ html, render }}, {{ Notice }}]) => {{
+            const box = document.createElement('div');
+            render(html`<${{Notice}} hint='text' parts=${{{parts}}} />`, box);
+            return [box.querySelector('p').textContent, box.querySelector('a').hash, box.querySelector('[title]').title];
+        }})"
+    );
+    let expected = ["See Nodes, or run pingward doctor", "#/nodes", "Run it on the machine of s-2"];
+    assert_eq!(tab.0.evaluate(&shown).unwrap(), json!(expected));
+}
+
 fn nodes_are_found_by_keyboard(tab: &mut Tab, api: &str) {
     tab.open(api, "nodes?sort=-name");
     tab.see("[aria-rowindex='2']", "follower-3");
+    actions_are_links_or_commands(tab);
     tab.click("[role=columnheader] button", "Node");
     tab.see("[aria-rowindex='2']", "follower-1");
     tab.press("/", "/");

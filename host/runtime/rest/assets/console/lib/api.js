@@ -14,11 +14,14 @@ export const token = createSavedStore("sessionStorage", `pingward.token${ROOT.pa
 /** Why and when the node has rejected the stored token, as `{ error, timeMs }`; null after a sign-in. */
 export const rejection = createStore(null);
 
-/** An error with the `code` and `hint` of the API's problems. A replaced key also has a `successor`, and an ambiguous name `candidates`. */
+/**
+ * An error with the `code`, `hint` and `hint_parts` of the API's problems. A replaced key also has a `successor`, an
+ * ambiguous name `candidates`, and a forgotten key its `node`.
+ */
 export class Problem extends Error {
-  constructor({ detail, hint, code, successor, candidates }) {
+  constructor({ detail, hint, hint_parts, code, successor, candidates, node }) {
     super(detail);
-    Object.assign(this, { hint, code, successor, candidates });
+    Object.assign(this, { hint, hint_parts, code, successor, candidates, node });
   }
 }
 

@@ -18,17 +18,30 @@ const CAUSES = {
   checks: "Nearly all checks of a super fail at once: test the check's config, and that super's clock and firewall.",
 };
 
+/** The dialogs that do the work of an action. An action about a slot needs its name. */
+const ACTION_DIALOGS = {
+  accept_policy: ({ slot }) => slot && acceptMoves(slot),
+  accept_rounds: () => acceptLoss,
+  roll_back_policy: ({ slot }) => slot && rollBack(slot),
+};
+
+/** The buttons for the actions in `hint_parts`; nothing if there are none. */
+function hintButtons(parts) {
+  const dialogs = (parts ?? []).map(({ action }) => ACTION_DIALOGS[action?.kind]?.(action.arguments)).filter(Boolean);
+  return dialogs.length > 0 && dialogs.map((dialog) => actionButton(dialog));
+}
+
 /** The notices about the alerts of all supers that have a wanted code, and about the supers whose alerts are missing. */
 export function alertNotices(status, isWanted) {
   const { alerts, omitted, unheard, own_view_only } = status.cluster_alerts;
   const isForgery = ({ code }) => code === "forged_command";
   // A dishonest super matters more than anything else on the page.
   const wanted = alerts.filter(({ code }) => isWanted(code)).toSorted((a, b) => isForgery(b) - isForgery(a));
-  const notices = wanted.map(({ code, summary, hint, supers }) => {
+  const notices = wanted.map(({ code, summary, hint, hint_parts: parts, supers }) => {
     const title = status.voters > 1 ? `On ${supers.join(", ")}: ${summary}` : capitalize(summary);
     return code === "time_jumped"
-      ? html`<${Notice} key=${code} tone="warn" title=${title} hint=${hint}>${actionButton(confirmTime)}<//>`
-      : html`<${Notice} tone="bad" title=${title} hint=${hint} />`;
+      ? html`<${Notice} key=${code} tone="warn" title=${title} hint=${hint} parts=${parts}>${actionButton(confirmTime)}<//>`
+      : html`<${Notice} tone="bad" title=${title} hint=${hint} parts=${parts}>${hintButtons(parts)}<//>`;
   });
 
   if (omitted > 0)

@@ -2,6 +2,7 @@
 
 import { html, useLayoutEffect, useState } from "../vendor/preact.js";
 import { NONE, capitalize, nodeName } from "../lib/format.js";
+import { status } from "../lib/live.js";
 import { pageTitle } from "../lib/router.js";
 import { STATE_TONES, stateWord } from "../lib/states.js";
 
@@ -72,19 +73,52 @@ export function Facts({ of }) {
   return html`<dl class="facts">${known.map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 }
 
-/** A message. Its children are the buttons that help. */
-export const Notice = ({ tone, title, hint, quote, children }) => html`
+/** The screens of a super that do the work of an action: title and path. */
+const ACTION_SCREENS = {
+  list_changes: ["Changes", "changes"],
+  list_nodes: ["Nodes", "nodes"],
+  list_objections: ["Objections", "objections"],
+  list_operators: ["Operators", "operators"],
+  list_outages: ["Outages", "outages"],
+  list_payouts: ["Payouts", "payouts"],
+  list_policies: ["Policies", "policies"],
+  list_settings: ["Settings", "settings"],
+  list_supers: ["Supers", "supers"],
+  list_tokens: ["Invitations", "invitations"],
+  show_policy_status: ["Policies", "policies"],
+  show_statements: ["Statements", "statements"],
+};
+const MACHINES = { this_node: "this node", member: "the node", owner: "the owner key", super: "a super", validator: "a validator" };
+
+/** An action as a link, or else as a command for its machine. */
+function actionText({ kind, machine, machine_name, command, route }) {
+  const screen = machine === "any" && status.get().data?.role === "super" && ACTION_SCREENS[kind];
+  if (screen) return html`<a href="#/${screen[1]}">${screen[0]}</a>`;
+  const place = machine_name ?? MACHINES[machine];
+  return html`<span title=${place && `Run it on the machine of ${place}`}>${code(command ?? route)}</span>`;
+}
+
+/** The `hint_parts` of the API. The console has no command line, so it leaves out the clauses about options. */
+function hintText(parts) {
+  const shown = parts.filter(({ option }) => !option);
+  return (shown.length > 0 ? shown : parts).map(({ text, action }, at) =>
+    action ? actionText(action) : withCode(at === 0 ? capitalize(text) : text),
+  );
+}
+
+/** A message. `parts` are the `hint_parts` of its hint, if it has any. Its children are the buttons that help. */
+export const Notice = ({ tone, title, hint, parts, quote, children }) => html`
   <div class="notice ${tone}">
     <div>
       <strong>${title}</strong>
       ${quote && html`<p><q>${quote}</q></p>`}
-      ${hint && html`<p>${withCode(capitalize(hint))}</p>`}
+      ${hint && html`<p>${parts?.length > 0 ? hintText(parts) : withCode(capitalize(hint))}</p>`}
     </div>
     ${children && html`<div class="actions">${children}</div>`}
   </div>`;
 
 export const Failure = ({ error }) =>
-  error && html`<div role="alert"><${Notice} tone="bad" title=${error.message} hint=${error.hint} /></div>`;
+  error && html`<div role="alert"><${Notice} tone="bad" title=${error.message} hint=${error.hint} parts=${error.hint_parts} /></div>`;
 
 /** Shows a resource: a placeholder, its error, or what the child function makes of its data. */
 export function Loaded({ from: { data, error }, label = "Loading…", children }) {

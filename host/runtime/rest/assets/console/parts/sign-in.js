@@ -19,7 +19,7 @@ export function RejectionNotice({ children }) {
   return (
     why &&
     html`<div role="alert">
-      <${Notice} tone="warn" title="You were signed out at ${time(why.timeMs)}: ${why.error.message}" hint=${why.error.hint}>${children}<//>
+      <${Notice} tone="warn" title="You were signed out at ${time(why.timeMs)}: ${why.error.message}" hint=${why.error.hint} parts=${why.error.hint_parts}>${children}<//>
     </div>`
   );
 }

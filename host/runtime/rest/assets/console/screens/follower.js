@@ -54,7 +54,7 @@ function admissionNotice({ node, refused }) {
   const isKeyRefused = KEY_REFUSED.includes(refused.code);
   return html`
     <${Notice} tone="bad" title=${isKeyRefused ? "Your node's key is refused" : "Your node is not admitted"}
-      quote=${refused.detail} hint=${refused.hint} />
+      quote=${refused.detail} hint=${refused.hint} parts=${refused.hint_parts} />
     ${!isKeyRefused && html`<p>The command for the operator: ${code(`pingward nodes admit ${node}`)}</p>`}`;
 }
 
@@ -84,7 +84,7 @@ function Problems({ status }) {
     <//>`,
     refused &&
       refused.code !== standing &&
-      html`<${Notice} tone="bad" title="A super refuses your node" quote=${refused.detail} hint=${refused.hint} />`,
+      html`<${Notice} tone="bad" title="A super refuses your node" quote=${refused.detail} hint=${refused.hint} parts=${refused.hint_parts} />`,
     !isConnected &&
       !refused &&
       !(isUnhealthy && !status.failed) &&

@@ -38,7 +38,7 @@ function History({ history }) {
     ),
   };
   return html`<${Card} title="History of this super">
-    ${warning && html`<${Notice} tone="warn" title=${capitalize(warning.summary)} hint=${warning.hint} />`}
+    ${warning && html`<${Notice} tone="warn" title=${capitalize(warning.summary)} hint=${warning.hint} parts=${warning.hint_parts} />`}
     <${Facts} of=${facts} />
   <//>`;
 }

@@ -181,7 +181,7 @@ export default function MyNodes({ query }) {
   }
   // The cluster forgets a node some time after it has left.
   const gone =
-    earnings.error?.code === "unknown_node" && selection.keys.find((key) => earnings.error.message.includes(key));
+    earnings.error?.code === "unknown_node" && selection.keys.find((key) => key === earnings.error.node);
   const about =
     selected && saved === selected
       ? "This browser remembers the list. Share it with the address of this page."
