@@ -6,6 +6,7 @@ mod commits;
 mod guide;
 mod layers;
 mod layout;
+mod searches;
 mod texts;
 
 use std::path::{Path, PathBuf};
