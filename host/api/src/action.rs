@@ -60,19 +60,25 @@ pub struct Action {
 
 impl ActionKind {
     /// The action with the values of its placeholders, in their order in the command. A placeholder without a value
-    /// is shown in capitals.
+    /// is shown in capitals. To skip one, pass its name in capitals.
     pub fn of<T: Display>(self, values: impl IntoIterator<Item = T>) -> Action {
         let values = values.into_iter().map(|value| value.to_string());
-        let arguments: BTreeMap<String, String> = self.placeholders().map(String::from).zip(values).collect();
+        let known = self.placeholders().map(String::from).zip(values).filter(|(name, value)| *value != capitals(name));
+        self.render(&self.command().replace('|', ""), known.collect())
+    }
 
-        let (always, only_with_values) = self.command().split_once('|').unwrap_or((self.command(), ""));
-        let shown = if arguments.is_empty() { always.trim_end().into() } else { format!("{always}{only_with_values}") };
+    /// The action with all its placeholders in capitals, also those that its short form leaves out.
+    pub fn in_full(self) -> Action {
+        self.of::<&str>([])
+    }
+
+    fn render(self, shown: &str, arguments: BTreeMap<String, String>) -> Action {
         let program = if self.option().is_some() { "" } else { "pingward " };
-        let command = fill(&shown, |name| arguments.get(name).map_or_else(|| capitals(name), |it| shell_word(it)));
+        let command = fill(shown, |name| arguments.get(name).map_or_else(|| capitals(name), |it| shell_word(it)));
 
         let route = fill(self.route(), |name| match arguments.get(name) {
             Some(value) => value.clone(),
-            None if placeholders(&shown).any(|it| it == name) => capitals(name),
+            None if placeholders(shown).any(|it| it == name) => capitals(name),
             None => format!("{{{name}}}"),
         });
 
@@ -110,9 +116,11 @@ fn capitals(placeholder: &str) -> String {
     if placeholder == "address" { "HOST:PORT".into() } else { placeholder.to_uppercase() }
 }
 
+/// The short form of the action, without values.
 impl From<ActionKind> for Action {
     fn from(kind: ActionKind) -> Self {
-        kind.of::<&str>([])
+        let short = kind.command().split_once(" |").map_or(kind.command(), |(short, _)| short);
+        kind.render(short, BTreeMap::new())
     }
 }
 
@@ -138,6 +146,11 @@ impl Action {
         self
     }
 
+    /// The command, or else the route, without backticks.
+    pub fn words(&self) -> &str {
+        self.command.as_deref().or(self.route.as_deref()).unwrap_or_default()
+    }
+
     /// The text for a client of REST. It keeps the command, because people read these answers too.
     pub fn for_rest(&self) -> String {
         match (&self.command, &self.route) {
@@ -150,10 +163,8 @@ impl Action {
 /// The command in backticks, or the route if there is no command.
 impl Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.command {
-            Some(command) => write!(f, "`{command}`"),
-            None => f.write_str(self.route.as_deref().unwrap_or_default()),
-        }
+        let words = self.words();
+        if self.command.is_some() || words.starts_with('?') { write!(f, "`{words}`") } else { f.write_str(words) }
     }
 }
 
@@ -178,6 +189,7 @@ mod tests {
             (Explain.into(), "`pingward explain NODE` (GET /v1/nodes/NODE/explain)"),
             (RemoveSuper.into(), "`pingward cluster remove` (DELETE /v1/cluster/members/{node})"),
             (RemoveSuper.of(["s-2"]), "`pingward cluster remove s-2` (DELETE /v1/cluster/members/s-2)"),
+            (AdmitKey.in_full(), "`pingward nodes admit KEY` (POST /v1/keys/KEY/admit)"),
             (AddSuper.of(["ab"]), "`pingward cluster add ab@HOST:PORT` (POST /v1/cluster/members)"),
             (SetSetting.of(["a.b", "x; {y}"]), "`pingward cluster set a.b 'x; {y}'` (PUT /v1/settings)"),
             (ReadLocal.into(), "`--read local` (?read=local)"),
@@ -186,6 +198,19 @@ mod tests {
         ] {
             assert_eq!(action.for_rest(), expected);
         }
+    }
+
+    #[test]
+    fn the_json_of_an_action_has_its_machine_and_only_known_values() {
+        let expected = json!({
+            "kind": "claim",
+            "arguments": { "key": "ab" },
+            "machine": "member",
+            "machine_name": "f-1",
+            "command": "pingward claim --amount POINTS --to ab",
+            "route": "POST /v1/claims",
+        });
+        assert_eq!(json!(Claim.of(["POINTS", "ab"]).on_node(Machine::Member, "f-1")), expected);
     }
 
     #[test]

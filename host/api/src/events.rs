@@ -4,6 +4,7 @@ use kernel::points::payout::Payout;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::action::Hint;
 use crate::view::{MemberChecks, RecordRange, StateView};
 
 kernel::named_enum! {
@@ -189,6 +190,9 @@ pub struct PolicyEvent {
     pub detail: String,
     /// What to do; null if nothing is needed.
     pub hint: Option<String>,
+    /// The hint with its actions; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint_parts: Option<Hint>,
     /// The policy's version, from its own description; only from followers.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
@@ -248,6 +252,9 @@ pub struct SuspectEvent {
     pub suspect_rounds: u32,
     /// What to do.
     pub hint: String,
+    /// The hint with its actions; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint_parts: Option<Hint>,
 }
 
 /// A warning that the leader's clock is off.

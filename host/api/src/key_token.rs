@@ -11,7 +11,9 @@ use kernel::base::envelope::{KEY_TOKEN_TYPE, verify};
 use kernel::base::limits::SIGNED_EXPIRY_MS;
 use kernel::{NodeId, Signature};
 
+use crate::action::ActionKind;
 use crate::envelope::from_base64;
+use crate::hint;
 use crate::problem::{Code, Problem};
 use crate::text::format_utc;
 
@@ -53,7 +55,7 @@ impl KeyToken {
     pub fn verify(text: &str, cluster: &str, needed: Scope, now_ms: u64) -> Result<Self, Problem> {
         let refuse = |why: &str| {
             Problem::new(Code::BadToken, format!("the key token {why}"))
-                .hint("create a new one with `pingward owner token`")
+                .hint(hint!["create a new one with ", ActionKind::NewOwnerToken])
         };
         let token = Self::parse(text).ok_or_else(|| refuse("is incomplete or damaged"))?;
 

@@ -3,8 +3,6 @@
 //! A problem says what happened (`title`, `detail`), in which request (`instance`), and how to fix it (`hint`). Its
 //! `code` is stable across releases. The command line shows the same code.
 
-use std::sync::LazyLock;
-
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -14,15 +12,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use crate::action::Hint;
+
 mod access;
 mod codes;
 mod convert;
 mod owner;
-mod routes;
 
 pub use codes::{Code, Row};
-use routes::with_routes;
-pub use routes::{ROUTES, without_routes};
 
 /// The media type of a problem.
 pub const CONTENT_TYPE: &str = "application/problem+json";
@@ -35,7 +32,7 @@ pub struct Problem {
     /// What happened in this request, and where.
     pub detail: String,
     /// How to fix it; `None` uses the hint of the table.
-    pub hint: Option<String>,
+    pub hint: Option<Hint>,
     /// Extra fields for programs, such as a limit or the next free sequence.
     pub more: Map<String, Value>,
 }
@@ -59,6 +56,9 @@ pub struct ProblemView {
     pub code: String,
     /// How to fix it.
     pub hint: String,
+    /// The hint with its actions; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint_parts: Option<Hint>,
     /// Extra fields for programs; the code determines which ones.
     #[serde(flatten)]
     #[schema(value_type = Object)]
@@ -97,7 +97,7 @@ impl Problem {
 
     /// Replaces the table's hint with a more exact one.
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn hint(mut self, hint: impl Into<Hint>) -> Self {
         self.hint = Some(hint.into());
         self
     }
@@ -109,15 +109,21 @@ impl Problem {
         self
     }
 
+    /// The problem's own hint, or else that of the table.
+    pub fn effective_hint(&self) -> Hint {
+        self.hint.clone().unwrap_or_else(|| self.code.hint())
+    }
+
     /// The detail and the hint in one line.
     pub fn summary(&self) -> String {
         let ProblemView { detail, hint, .. } = self.view(None);
         if hint.is_empty() { detail } else { format!("{detail}; {hint}") }
     }
 
-    /// The JSON body. `instance` is the request's id.
+    /// The problem as JSON, with commands in its hint. `instance` is the request's id.
     pub fn view(&self, instance: Option<&str>) -> ProblemView {
         let row = self.code.row();
+        let hint = self.effective_hint();
         ProblemView {
             kind: format!("/v1/problems#{}", row.code),
             title: row.title.into(),
@@ -125,7 +131,8 @@ impl Problem {
             detail: self.detail.clone(),
             instance: instance.map(|id| format!("urn:uuid:{id}")),
             code: row.code.into(),
-            hint: self.hint.clone().unwrap_or_else(|| row.hint.to_string()),
+            hint: hint.to_string(),
+            hint_parts: hint.if_actionable(),
             more: self.more.clone(),
         }
     }
@@ -143,13 +150,8 @@ impl Problem {
 
     /// Like [`Self::response`], with any status.
     pub fn response_with(self, status: StatusCode, instance: Option<&str>) -> Response {
-        let view = self.view(instance);
-        let view = ProblemView {
-            status: status.as_u16(),
-            detail: with_routes(&view.detail),
-            hint: with_routes(&view.hint),
-            ..view
-        };
+        let hint = self.effective_hint().for_rest();
+        let view = ProblemView { status: status.as_u16(), hint, ..self.view(instance) };
         let mut response = (status, Json(view)).into_response();
 
         let headers = response.headers_mut();
@@ -183,14 +185,35 @@ impl IntoResponse for Problem {
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ProblemTable {
     /// The codes with their causes and fixes.
-    pub problems: Vec<Row>,
+    pub problems: Vec<ProblemCode>,
+}
+
+/// An error code with its cause and fix.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ProblemCode {
+    /// The error code, stable across releases.
+    pub code: &'static str,
+    /// The HTTP status.
+    pub status: u16,
+    /// What happened, in general.
+    pub title: &'static str,
+    /// The usual causes.
+    pub cause: &'static str,
+    /// How to fix it.
+    pub hint: String,
+}
+
+impl From<Code> for ProblemCode {
+    fn from(code: Code) -> Self {
+        let hint = code.hint().for_rest();
+        let Row { code, status, title, cause } = code.row();
+        Self { code, status, title, cause, hint }
+    }
 }
 
 /// The table of codes, as returned by `GET /v1/problems`.
 pub fn table() -> ProblemTable {
-    static HINTS: LazyLock<Vec<String>> =
-        LazyLock::new(|| Code::ALL.iter().map(|code| with_routes(code.row().hint)).collect());
-    ProblemTable { problems: Code::ALL.iter().zip(&*HINTS).map(|(code, hint)| Row { hint, ..code.row() }).collect() }
+    ProblemTable { problems: Code::ALL.iter().copied().map(ProblemCode::from).collect() }
 }
 
 #[cfg(test)]
@@ -207,15 +230,16 @@ mod tests {
         let mut codes = BTreeSet::new();
         for code in Code::ALL {
             let row = code.row();
+            let hint = code.hint().to_string();
             assert!(codes.insert(row.code), "duplicate code {}", row.code);
             assert!(row.code.bytes().all(|b| b.is_ascii_lowercase() || b == b'_'), "{}", row.code);
             assert!((400..600).contains(&row.status), "{}", row.code);
-            for text in [row.title, row.cause, row.hint] {
+            for text in [row.title, row.cause, hint.as_str()] {
                 assert!(text.len() > 5 && !text.ends_with('.'), "{}: {text}", row.code);
             }
 
             let view = Problem::of(*code).view(Some("7"));
-            assert_eq!((view.status, view.code.as_str(), view.hint.as_str()), (row.status, row.code, row.hint));
+            assert_eq!((view.status, view.code.as_str(), view.hint.as_str()), (row.status, row.code, hint.as_str()));
             assert_eq!(view.kind, format!("/v1/problems#{}", row.code));
         }
     }

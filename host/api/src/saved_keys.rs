@@ -2,12 +2,16 @@
 
 use kernel::NodeId;
 
+use crate::action::{ActionKind, Hint};
 use crate::directory::Directory;
 use crate::envelope::Envelope;
+use crate::hint;
 use crate::problem::{Code, Problem};
 use crate::view::to_json;
 
-const HINT: &str = "use the unchanged output of `pingward validators keys` from this cluster";
+fn usual_hint() -> Hint {
+    hint!["use the unchanged output of ", ActionKind::ListValidatorKeys, " from this cluster"]
+}
 
 /// A directory of this cluster with a valid signature. The supers decide whether they trust its signer.
 #[derive(Clone, Debug)]
@@ -25,14 +29,14 @@ impl SavedKeys {
     /// keys of another cluster with the same id, and those of a rehearsed restore of the current incarnation.
     pub fn open(envelope: &Envelope, current: &Directory) -> Result<Self, Problem> {
         let envelope = to_json(envelope).to_string().into_bytes();
-        let (directory, signer) =
-            Directory::open(&envelope).map_err(|error| Problem::new(Code::BadPayload, error.to_string()).hint(HINT))?;
+        let (directory, signer) = Directory::open(&envelope)
+            .map_err(|error| Problem::new(Code::BadPayload, error.to_string()).hint(usual_hint()))?;
 
         let is_related = directory.ancestors.iter().chain([&directory.cluster]).any(|it| current.has_incarnation(it));
         if !is_related || directory.is_restored_from(&current.cluster) {
             let detail =
                 format!("the keys belong to {}, which is no earlier incarnation of this cluster", directory.cluster);
-            return Err(Problem::new(Code::NotImported, detail).hint(HINT));
+            return Err(Problem::new(Code::NotImported, detail).hint(usual_hint()));
         }
         Ok(Self { directory, signer, envelope })
     }

@@ -8,6 +8,9 @@ use kernel::RoundId;
 pub use kernel::base::format::format_utc;
 use kernel::policies::interface::Slot;
 
+use crate::action::{ActionKind, Hint};
+use crate::hint;
+
 /// A text as one argument of a command that people paste into a shell.
 pub fn shell_word(text: &str) -> String {
     let is_plain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-:".contains(c));
@@ -16,20 +19,20 @@ pub fn shell_word(text: &str) -> String {
 
 /// The command that changes a cluster setting.
 pub fn set_command(key: &str, value: &str) -> String {
-    format!("pingward cluster set {key} {}", shell_word(value))
+    ActionKind::SetSetting.of([key, value]).words().into()
 }
 
 /// The command that activates a policy. It asks for a file instead of a config that is too long for a hint.
 pub fn stage_command(slot: Slot, source: &PolicySource) -> String {
     const LONGEST_CONFIG: usize = 400;
-    let config = if source.config.len() > LONGEST_CONFIG { "FILE".into() } else { shell_word(&source.config) };
-    let component = shell_word(&source.component.to_string());
-    format!("pingward policy stage {slot} {component} --policy-config {config} --activate")
+    let config = if source.config.len() > LONGEST_CONFIG { "FILE" } else { source.config.as_str() };
+    let component = source.component.to_string();
+    ActionKind::StageWithConfig.of([slot.name(), component.as_str(), config]).words().into()
 }
 
 /// The command that saves a failed policy call as a test case.
-pub fn capture_hint(slot: Slot, round: RoundId) -> String {
-    format!("`pingward policy capture --slot {slot} --round {round}` saves the call as a test case")
+pub fn capture_hint(slot: Slot, round: RoundId) -> Hint {
+    hint![ActionKind::CaptureCall.of([slot.to_string(), round.to_string()]), " saves the call as a test case"]
 }
 
 /// The text by which a name sorts, so that `home-2` comes before `home-10`.

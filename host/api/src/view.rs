@@ -133,8 +133,7 @@ pub use reliability::{
     ReliabilityView, UptimeShare, UptimeView,
 };
 pub use restore::{
-    ChangeAfterBackup, ChangesAfterBackup, LOST_HISTORY_COMMAND, LOST_HISTORY_HINT, MissingRoundsView, RestoreStatus,
-    RestoreView,
+    ChangeAfterBackup, ChangesAfterBackup, MissingRoundsView, RestoreStatus, RestoreView, lost_history_hint,
 };
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;

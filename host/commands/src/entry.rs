@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, Parser};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, hints};
 use crate::options::output::Format;
 use crate::program::Program;
 use crate::text::{fit_terminal, print, print_coloured};
@@ -31,7 +31,10 @@ fn run_command<C: Parser>(program: &Program, run: fn(C) -> Result<ExitCode, Fail
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let done = |()| ExitCode::SUCCESS;
     let (outcome, format) = match parse(definition(program, C::command()), &arguments) {
-        Ok((cli, format)) => (run(cli), format),
+        Ok((cli, format, options)) => {
+            hints::offer_options(options);
+            (run(cli), format)
+        }
         Err(error) if asks_for_json(&arguments) && error.kind() == ErrorKind::DisplayVersion => {
             (print(&format!("{:#}\n", program.build.facts())).map(done), Format::Json)
         }
@@ -76,13 +79,13 @@ pub fn definition(program: &Program, command: Command) -> Command {
     help::fit_examples(renaming::adapt(program, files::check_paths(command))).max_term_width(help::WIDTH)
 }
 
-/// Parses the command line. Also returns the output format, in which a failure is printed.
-fn parse<C: Parser>(mut command: Command, arguments: &[OsString]) -> Result<(C, Format), clap::Error> {
+/// Parses the command line. Also returns what a failure needs: the output format, and the options of the command.
+fn parse<C: Parser>(mut command: Command, arguments: &[OsString]) -> Result<(C, Format, Vec<String>), clap::Error> {
     let arguments = lists::without_word(expand_json(&command, arguments.to_vec()));
     let matches = command.try_get_matches_from_mut(&arguments)?;
     let format = output_format(&matches);
     let cli = C::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
-    Ok((cli, format))
+    Ok((cli, format, hints::options_of(&command, &matches)))
 }
 
 /// Replaces `--json`, wherever it stands, by the option with which the command prints JSON: its results, or else its
@@ -172,7 +175,7 @@ mod tests {
         let format = |line: &str| {
             let arguments: Vec<OsString> = line.split(' ').map(Into::into).collect();
             let parsed = parse::<Cli>(Cli::command(), &arguments);
-            parsed.map(|(_, format)| format).map_err(|error| (error.kind(), asks_for_json(&arguments)))
+            parsed.map(|(_, format, _)| format).map_err(|error| (error.kind(), asks_for_json(&arguments)))
         };
 
         assert_eq!(format("pingward status --output json").unwrap(), Format::Json);
@@ -193,7 +196,7 @@ mod tests {
         assert!(detail.starts_with("unexpected argument") && detail.contains("--output"), "{json}");
     }
 
-    fn parse_line(line: &str) -> Result<(Cli, Format), clap::Error> {
+    fn parse_line(line: &str) -> Result<(Cli, Format, Vec<String>), clap::Error> {
         parse(Cli::command(), &format!("pingward {line}").split(' ').map(Into::into).collect::<Vec<OsString>>())
     }
 

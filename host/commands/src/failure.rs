@@ -11,6 +11,8 @@ use serde_json::{Map, Value, json};
 use crate::renaming;
 use crate::text::sentences;
 
+pub(crate) mod hints;
+
 /// How long to wait until a blocked terminal accepts the output.
 const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 

@@ -59,6 +59,12 @@ impl Hint {
         self.0.iter().filter_map(|part| part.action.as_ref())
     }
 
+    /// The hint for a field `hint_parts`, which plain text does not need.
+    pub fn if_actionable(self) -> Option<Self> {
+        let has_action = self.actions().next().is_some();
+        has_action.then_some(self)
+    }
+
     /// The hint without the clauses about options that a command lacks.
     #[must_use]
     pub fn for_command(mut self, has_option: impl Fn(&str) -> bool) -> Self {

@@ -1,7 +1,7 @@
 //! The table of all actions: the usual machine, the command and the route.
 //!
-//! A word in braces is a placeholder. The words after `|` are shown only if the action has values, so that a hint can
-//! also just name the command. A command that starts with `--` is an option for the command that has failed.
+//! A word in braces is a placeholder. The short form of a command ends at `|`, so that a hint can also just name
+//! the command. A command that starts with `--` is an option for the command that has failed.
 
 use serde::{Deserialize, Serialize};
 
@@ -73,7 +73,8 @@ actions! {
     ListNodes Any "nodes" "GET /v1/nodes";
     ListOutages Any "outages" "GET /v1/outages";
     ListRounds Any "rounds" "GET /v1/rounds";
-    SetNode Any "nodes set" "PUT /v1/nodes/{node}/labels, PUT /v1/nodes/{node}/class, PUT /v1/nodes/{node}/endpoint";
+    SetNode Any "nodes set"
+        "PUT /v1/nodes/{node}/labels, PUT /v1/nodes/{node}/class, PUT /v1/nodes/{node}/endpoint";
     ShowNode Any "nodes {node}" "GET /v1/nodes/{node}";
     ShowPool Any "pool" "GET /v1/pool";
     ShowRound Any "rounds {round}" "GET /v1/rounds/{round}";
@@ -89,6 +90,7 @@ actions! {
     NewOwnerToken Any "owner token |{key}" "";
     ReturnPayout Any "payout return {name}" "POST /v1/payouts/{name}/returns";
     SetOwner Member "owner set |--key {node_key} --owner-key {file}" "POST /v1/owners";
+    SetPayoutAddress Member "owner payout-address ADDRESS" "POST /v1/payout-addresses";
     ShowAccount Any "accounts |{key}" "GET /v1/accounts/{key}";
     ShowEarnings Any "earnings" "GET /v1/earnings";
     ShowObjections Any "objections {node}" "GET /v1/nodes/{node}";
@@ -100,6 +102,7 @@ actions! {
     AcceptPolicy Any "policy accept {slot}" "POST /v1/policies/{slot}/accept";
     ApprovePolicy Any "policy approve |{slot} {policy} --key {file}" "POST /v1/approvals";
     BuildPolicy Any "policy build |{dir}" "";
+    CaptureCall Any "policy capture --slot {slot} --round {round}" "GET /v1/rounds/{round}/inputs";
     CheckPolicy Any "policy check" "";
     DryRunPolicy Any "policy stage {slot} {file} --dry-run" "";
     ListApprovers Any "policy approvers" "GET /v1/approvers";
@@ -108,8 +111,11 @@ actions! {
     RollBackPolicy Any "policy rollback {slot}" "POST /v1/policies/{slot}/rollback";
     SetApprovers Any "policy approvers set" "PUT /v1/approvers";
     ShowPolicyStatus Any "policy status" "GET /v1/policies";
-    StageAndActivate Any "policy stage {slot} {file} --activate" "POST /v1/policies/{slot}, POST /v1/policies/{slot}/activate";
+    StageAndActivate Any "policy stage {slot} {file} --activate"
+        "POST /v1/policies/{slot}, POST /v1/policies/{slot}/activate";
     StageBuiltin Any "policy stage {slot} builtin:{name} --policy-config {config}" "POST /v1/policies/{slot}";
+    StageWithConfig Any "policy stage {slot} {component} --policy-config {config} --activate"
+        "POST /v1/policies/{slot}, POST /v1/policies/{slot}/activate";
     TestPolicy Any "policy test" "";
 
     // Records and validators.
@@ -118,6 +124,7 @@ actions! {
     ExportRecords Any "record watch --after 0 --once --output json" "GET /v1/records/watch?after=0&follow=false";
     ImportKeys Super "record import --keys {file}" "POST /v1/records/earlier-sets";
     ListValidatorKeys Any "validators keys" "GET /v1/directory";
+    ListValidatorSets Any "validators sets" "GET /v1/validators/keys";
     ListValidators Any "validators list" "GET /v1/validators";
     RemoveValidator Any "validators remove |{node}" "DELETE /v1/validators/{node}";
     ShowStatements Any "statement status" "GET /v1/statements";
@@ -144,5 +151,13 @@ actions! {
 
     // Routes that hints name for the authors of HTTP clients.
     GetOpenApi Any "" "GET /openapi.json";
+    GetPolicies Any "" "GET /v1/policies";
+    GetRecord Any "" "GET /v1/records/{digest}";
+    GetRecordSummary Any "" "GET /v1/records/summary";
+    GetRounds Any "" "GET /v1/rounds";
     GetStatus Any "" "GET /v1/status";
+    Preview Any "" "?preview=true";
+    SubmitUntilSealed Any "" "POST /v1/records?wait=sealed";
+    TryOn Any "" "?try_on=NODE";
+    WaitUntilSealed Any "" "?wait=sealed";
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Directory, parse_genesis};
+use crate::action::ActionKind;
 use crate::view::RecordRange;
 
 /// The validator sets of an earlier cluster incarnation.
@@ -188,16 +189,16 @@ impl fmt::Display for SetName {
 }
 
 impl FromStr for SetName {
-    type Err = &'static str;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        const EXPECTED: &str =
-            "expected a set as `pingward validators sets` names it: 3, or GENESIS:3 with all 32 digits";
+        let list = ActionKind::ListValidatorSets;
+        let expected = || format!("expected a set as {list} names it: 3, or GENESIS:3 with all 32 digits");
         let (genesis, version) = match text.split_once(':') {
-            Some((genesis, version)) => (Some(parse_genesis(genesis).ok_or(EXPECTED)?), version),
+            Some((genesis, version)) => (Some(parse_genesis(genesis).ok_or_else(expected)?), version),
             None => (None, text),
         };
-        Ok(Self { genesis, version: version.parse().map_err(|_| EXPECTED)? })
+        Ok(Self { genesis, version: version.parse().map_err(|_| expected())? })
     }
 }
 

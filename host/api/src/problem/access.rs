@@ -1,5 +1,7 @@
 //! Converts refusals about who may join, decide or sign to errors of the API.
 
+use crate::action::ActionKind;
+use crate::hint;
 use crate::text::format_utc;
 use kernel::ClusterId;
 use kernel::base::limits::KEY_REPLACEMENTS_DAY;
@@ -21,7 +23,7 @@ impl From<AdmissionError> for Problem {
             AdmissionError::Expelled => Self::of(Code::Expelled),
             AdmissionError::Replaced(by) => {
                 Self::new(Code::KeyReplaced, format!("the owner has replaced this key by {by}"))
-                    .hint(format!("use the new key: `pingward nodes {}` shows the node", by.short()))
+                    .hint(hint!["use the new key: ", ActionKind::ShowNode.of([by.short()]), " shows the node"])
                     .with("successor", by.to_string())
             }
         }
@@ -33,7 +35,10 @@ impl From<KeyError> for Problem {
         match error {
             KeyError::WrongSigner(key) => {
                 Self::new(Code::WrongSigner, format!("the key {key} owns this node, and must sign the request"))
-                    .hint("sign it with that key; on the command line, pass an owner key with `--owner-key FILE`")
+                    .hint(hint![
+                        "sign it with that key",
+                        hint!["; on the command line, pass an owner key with ", ActionKind::OwnerKey]
+                    ])
                     .with("signer", key.to_string())
             }
             KeyError::NoOwner => {
@@ -92,9 +97,11 @@ impl From<ApprovalError> for Problem {
                 let detail =
                     format!("{what} need approvers, so nothing was done; request {number} has too few {}", lack.detail);
                 Self { detail, ..lack }
-                    .hint(format!(
-                        "approvers run `pingward approve {number} --key FILE`; then repeat this change. The request lasts 7 days"
-                    ))
+                    .hint(hint![
+                        "approvers run ",
+                        ActionKind::ApproveChange.of([number]),
+                        "; then repeat this change. The request lasts 7 days"
+                    ])
                     .with("request", number)
             }
             ApprovalError::UnknownRequest => Self::of(Code::UnknownRequest),
@@ -114,7 +121,7 @@ impl Problem {
             ProofError::Signature(_) if proof.signatures.len() == 1 => Self::of(Code::BadSignature),
             ProofError::Signature(_) => Self::new(Code::BadSignature, error.to_string()),
             ProofError::Signers(_) => Self::new(Code::BadEnvelope, format!("signatures: {error}"))
-                .hint("each of these keys signs the same payload once: `pingward sign FILE --key KEY`"),
+                .hint(hint!["each of these keys signs the same payload once: ", ActionKind::Sign]),
             ProofError::Payload(why) => {
                 Self::new(Code::BadPayload, (kind.describe_error)(&proof.payload).unwrap_or(why))
             }

@@ -1,11 +1,14 @@
 //! Converts rejections by the group, the state and the stream to errors of the API.
 
+use crate::action::ActionKind;
+use crate::hint;
 use crate::text::format_utc;
-use crate::view::LOST_HISTORY_HINT;
+use crate::view::lost_history_hint;
 use kernel::base::format::pluralize;
 use kernel::members::HelloRejection;
 use kernel::members::admission::AdmissionError;
 use kernel::operator::repeats::OtherTerms;
+use kernel::points::amounts::AmountError;
 use kernel::points::payout::PayoutError;
 use kernel::supers::permits::PermitError;
 use kernel::{Points, Rejection};
@@ -14,13 +17,21 @@ use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::{Code, Problem};
 
-fn describe_permit_error(error: PermitError) -> String {
-    match error {
-        PermitError::Unknown => "the token was revoked or has expired".into(),
-        PermitError::Used(node) => format!("the token was used already, by the node {node}"),
-        PermitError::Removed => "this validator was removed; `pingward validators add` adds it again".into(),
-        PermitError::AddressTaken(node) => {
-            format!("this address belongs to the key {node}; put that key back, or remove that node from the cluster")
+impl From<PermitError> for Problem {
+    fn from(error: PermitError) -> Self {
+        match error {
+            PermitError::Unknown => Self::new(Code::NoPermit, "the token was revoked or has expired"),
+            PermitError::Used(node) => {
+                Self::new(Code::NoPermit, format!("the token was used already, by the node {node}"))
+            }
+            PermitError::Removed => Self::new(Code::NoPermit, "this validator was removed")
+                .hint(hint![ActionKind::AddValidator, " adds it again"]),
+            PermitError::AddressTaken(node) => Self::new(
+                Code::NoPermit,
+                format!(
+                    "this address belongs to the key {node}; put that key back, or remove that node from the cluster"
+                ),
+            ),
         }
     }
 }
@@ -34,12 +45,12 @@ impl From<OtherTerms> for Problem {
                     payout.name,
                     format_utc(payout.time_ms)
                 ),
-                format!(
-                    "`pingward payout show {0}` shows its terms. If they are wrong, and you have never sent a payout of \
-                     this name, run `pingward payout return {0}`, and \
-                     close a payout with another name",
-                    payout.name
-                ),
+                hint![
+                    ActionKind::ShowPayout.of([&payout.name]),
+                    " shows its terms. If they are wrong, and you have never sent a payout of this name, run ",
+                    ActionKind::ReturnPayout.of([&payout.name]),
+                    ", and close a payout with another name",
+                ],
             ),
             OtherTerms::Operator(name) => (
                 format!("the operator {name} has this token already, with another validity; nothing was changed"),
@@ -63,7 +74,7 @@ impl From<GroupError> for Problem {
             GroupError::TooLong => Self::of(Code::BodyTooLarge),
             GroupError::NotInGroup => Self::of(Code::NotInGroup),
             GroupError::Excluded => Self::new(Code::NotInGroup, error.to_string())
-                .hint("`pingward doctor` on this super shows why, and what to do"),
+                .hint(hint![ActionKind::Doctor, " on this super shows why, and what to do"]),
         }
     }
 }
@@ -82,7 +93,7 @@ impl From<Rejection> for Problem {
                 Code::WrongRole,
                 "a super cannot be banned, compensated or given maintenance, a class or an endpoint, and a key can have only one role",
             )
-            .hint("name a follower, or use another key: `pingward nodes` shows each node's role"),
+            .hint(hint!["name a follower, or use another key: ", ActionKind::ListNodes, " shows each node's role"]),
             Rejection::Banned { until, reason } => {
                 Self::new(Code::Banned, format!("banned through round {until}: {reason}"))
                     .with("until_round", until.0)
@@ -127,7 +138,7 @@ impl From<Rejection> for Problem {
                 Self::new(Code::LinePaid, detail).with("node", node.to_string()).with("round", round.0).with("points", points.0)
             }
             Rejection::LostHistory => {
-                Self::new(Code::RestoreUnconfirmed, "the cluster has lost history, and must be restored").hint(LOST_HISTORY_HINT)
+                Self::new(Code::RestoreUnconfirmed, "the cluster has lost history, and must be restored").hint(lost_history_hint())
             }
             Rejection::SupersAwaited(names) => {
                 let detail = format!("these supers have not rejoined, and may know of a later payout: {}", names.join(", "));
@@ -138,8 +149,13 @@ impl From<Rejection> for Problem {
                 let detail = format!(
                     "a line may have been paid before: the cluster does not know all compensations up to round {through}"
                 );
-                let hint = "nothing was paid; check `pingward earnings`, then put the unpaid lines into a file of their own and \
-                            add `--again`, or send them without a `key`";
+                let hint = hint![
+                    "nothing was paid; check ",
+                    ActionKind::ShowEarnings,
+                    ", then put the unpaid lines into a file of their own and add ",
+                    ActionKind::Again,
+                    ", or send them without a `key`",
+                ];
                 Self::new(Code::OutOfBounds, detail).with("field", "round").with("min", through.next().0).hint(hint)
             }
             Rejection::Payout(error) => error.into(),
@@ -152,7 +168,7 @@ impl From<Rejection> for Problem {
             Rejection::Approval(error) => error.into(),
             Rejection::Forged => Self::new(Code::Forged, "the other supers could not verify the request: nothing was done")
                 .hint("send it to another super, and tell an operator: this super is faulty"),
-            Rejection::Permit(error) => Self::new(Code::NoPermit, describe_permit_error(error)),
+            Rejection::Permit(error) => error.into(),
             Rejection::NotRemovable { why } => Self::new(Code::NotRemovable, why),
             Rejection::KeyUsed { now_ms } => {
                 let at = format_utc(now_ms);
@@ -208,7 +224,7 @@ impl From<Rejection> for Problem {
             Rejection::EndpointTaken { node } => {
                 Self::new(Code::EndpointTaken, format!("this host and port are approved for the node {node}"))
                     .with("node", node.to_string())
-                    .hint(format!("withdraw that approval first: `pingward nodes set {} --endpoint none`", node.short()))
+                    .hint(hint!["withdraw that approval first: ", ActionKind::WithdrawEndpoint.of([node.short()])])
             }
             Rejection::NothingSettled => Self::of(Code::NothingSettled),
             Rejection::NoPolicy => Self::of(Code::NoPolicy),
@@ -259,9 +275,12 @@ impl From<PayoutError> for Problem {
             PayoutError::AfterMissing => Self::new(Code::AfterMissing, detail),
             PayoutError::AfterUnknown(_) => Self::new(Code::AfterUnknown, detail),
             PayoutError::AfterOutdated { .. } => Self::new(Code::AfterOutdated, detail),
+            PayoutError::Price(AmountError::TooPrecise(decimals)) => {
+                Self::new(Code::BadJson, detail).hint(hint!["set ", ActionKind::Decimals.of([decimals]), " or more"])
+            }
             PayoutError::Price(_) => Self::new(Code::BadJson, detail),
             PayoutError::UnconfirmedRestore => Self::new(Code::RestoreUnconfirmed, detail),
-            PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail).hint(LOST_HISTORY_HINT),
+            PayoutError::MissingRounds => Self::new(Code::RestoreUnconfirmed, detail).hint(lost_history_hint()),
             PayoutError::WrongRows => Self::new(Code::Internal, detail).hint("ask another super"),
         }
     }
@@ -271,8 +290,11 @@ impl From<&HelloRejection> for Problem {
     fn from(refusal: &HelloRejection) -> Self {
         match refusal {
             HelloRejection::WrongCluster { ours, .. } => {
-                Self::new(Code::WrongCluster, format!("the super belongs to {ours}"))
-                    .hint("correct cluster.id; if the cluster was created again, run `pingward join` with a new token")
+                Self::new(Code::WrongCluster, format!("the super belongs to {ours}")).hint(hint![
+                    "correct cluster.id; if the cluster was created again, run ",
+                    ActionKind::Join,
+                    " with a new token"
+                ])
             }
             HelloRejection::Outdated { accept } => {
                 Self::new(Code::Outdated, format!("accepted protocol versions: {accept}"))

@@ -1,5 +1,7 @@
 //! Converts the rejections of owners' requests to errors of the API.
 
+use crate::action::ActionKind;
+use crate::hint;
 use crate::text::format_utc;
 use kernel::base::format::format_duration;
 use kernel::base::limits::{MAINTENANCE_WINDOWS, OPERATOR_WINDOWS};
@@ -66,12 +68,14 @@ impl From<MaintenanceError> for Problem {
                     .with("node", node.to_string())
             }
             MaintenanceError::NoOperatorWindow => {
-                Self::new(Code::NoWindow, "no selected node has such a window of an operator")
-                    .hint("`pingward maintenance NODE` lists the windows; a planned one must be named by its start")
+                Self::new(Code::NoWindow, "no selected node has such a window of an operator").hint(hint![
+                    ActionKind::ListWindows,
+                    " lists the windows; a planned one must be named by its start"
+                ])
             }
             MaintenanceError::SeveralOperatorWindows(node) => {
                 Self::new(Code::BadWindow, format!("this matches windows of the node {node} with different reasons"))
-                    .hint("name one by its start or its end; `pingward maintenance NODE` lists the windows")
+                    .hint(hint!["name one by its start or its end; ", ActionKind::ListWindows, " lists the windows"])
                     .with("node", node.to_string())
             }
         }
@@ -83,12 +87,14 @@ impl From<ObjectionError> for Problem {
         match error {
             ObjectionError::NotExcluded => {
                 Self::new(Code::CannotObject, "the node has no ban or suspension to object to")
-                    .hint("`pingward nodes NODE` shows its standing")
+                    .hint(hint![ActionKind::ShowNode, " shows its standing"])
             }
             ObjectionError::StillOpen => {
-                Self::new(Code::CannotObject, "an earlier objection of the node still waits for an answer").hint(
-                    "each decision can have one open objection, and a node four; `pingward objections NODE` shows them",
-                )
+                Self::new(Code::CannotObject, "an earlier objection of the node still waits for an answer").hint(hint![
+                    "each decision can have one open objection, and a node four; ",
+                    ActionKind::ShowObjections,
+                    " shows them"
+                ])
             }
             ObjectionError::Answered { earliest_ms } => {
                 let earliest = format_utc(earliest_ms);

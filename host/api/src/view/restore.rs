@@ -10,14 +10,22 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
+use crate::action::{ActionKind, Hint};
+use crate::hint;
 
 /// The only cure for lost history. Each message about that names it.
-pub const LOST_HISTORY_HINT: &str = "stop all supers, and put back their newer data folders if you have them. Run \
-    `pingward cluster restore --replace --keep-supers` on the last leader. If only a backup has the lost history, add its \
-    file and --no-previous; a backup from after the old disk's start lacks it. Start that super, and any other after \
-    `pingward cluster rejoin`. Act on the restore's report, then run `pingward cluster confirm-restore`";
-/// The main step of [`LOST_HISTORY_HINT`], for messages that must be short.
-pub const LOST_HISTORY_COMMAND: &str = "pingward cluster restore --replace --keep-supers";
+pub fn lost_history_hint() -> Hint {
+    hint![
+        "stop all supers, and put back their newer data folders if you have them. Run ",
+        ActionKind::RestoreGroup,
+        " on the last leader. If only a backup has the lost history, add its file and --no-previous; a backup from \
+         after the old disk's start lacks it. Start that super, and any other after ",
+        ActionKind::Rejoin,
+        ". Act on the restore's report, then run ",
+        ActionKind::ConfirmRestore,
+    ]
+}
+
 /// What the loss of a reward policy's memory means.
 const LOST_MEMORY_DETAIL: &str = "it may not fit the points, so credit may be paid again, or be missing";
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
+use crate::action::ActionKind;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -87,19 +88,18 @@ pub struct ShadowStop {
 
 impl From<Stop> for ShadowStop {
     fn from(stop: Stop) -> Self {
+        let dry_run = ActionKind::DryRunPolicy;
         let message = match stop.reason {
-            StopReason::Faults => "the policy failed too often",
+            StopReason::Faults => "the policy failed too often".into(),
             StopReason::NotReplayable => {
-                "the next round cannot be replayed from the history; try again with later rounds"
+                "the next round cannot be replayed from the history; try again with later rounds".into()
             }
             StopReason::NotCompiled => {
-                "this super has not compiled a policy of the next round; `pingward policy stage --dry-run` compiles it"
+                format!("this super has not compiled a policy of the next round; {dry_run} compiles it")
             }
-            StopReason::TimeLimit => {
-                "the super's time for a dry run is over; `pingward policy stage --dry-run` has no limit"
-            }
+            StopReason::TimeLimit => format!("the super's time for a dry run is over; {dry_run} has no limit"),
         };
-        Self { round: stop.round.0, reason: stop.reason.name().into(), message: message.into() }
+        Self { round: stop.round.0, reason: stop.reason.name().into(), message }
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{ApprovalsView, CheckView, Difference, HandoverView, PolicyAbout, PolicyVerdict, ReplicaView, ShadowView};
+use crate::action::ActionKind;
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -76,8 +77,9 @@ pub struct Rehearsed {
 impl Rehearsed {
     /// Such as "on 56 simulated rounds and the last real one, with a ban".
     pub fn text(&self) -> String {
+        let test = ActionKind::TestPolicy;
         match self.records {
-            Some(0) => return "on no record, because none was signed lately; use `pingward policy test` first".into(),
+            Some(0) => return format!("on no record, because none was signed lately; use {test} first"),
             Some(records) => return format!("on {}", pluralize(&records, "signed record", "signed records")),
             None => {}
         }
@@ -89,16 +91,15 @@ impl Rehearsed {
             None => "",
         };
         let ban = match self.reached_ban {
-            Some(true) => ", with a ban",
-            Some(false) => ", which ended before any ban; try one with `pingward policy test`",
-            None => "",
+            Some(true) => ", with a ban".into(),
+            Some(false) => format!(", which ended before any ban; try one with {test}"),
+            None => String::new(),
         };
         let pay_day = match self.pay_period_ms {
-            Some(0) => ", which ended before any pay day; try one with `pingward policy test`".into(),
-            Some(period_ms) => format!(
-                ", with a pay day after {}; try a longer period with `pingward policy test`",
-                format_duration(period_ms)
-            ),
+            Some(0) => format!(", which ended before any pay day; try one with {test}"),
+            Some(period_ms) => {
+                format!(", with a pay day after {}; try a longer period with {test}", format_duration(period_ms))
+            }
             None => String::new(),
         };
         format!("on {simulated}{past}{ban}{pay_day}")

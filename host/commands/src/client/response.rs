@@ -1,6 +1,6 @@
 //! Reads the answers of the API, and turns its problems into failures.
 
-use api::problem::{Code, without_routes};
+use api::problem::Code;
 use reqwest::Response;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -9,7 +9,7 @@ use super::change::no_answer;
 use super::deadline::note_received;
 use super::printable;
 use super::transport::cause;
-use crate::failure::Failure;
+use crate::failure::{Failure, hints};
 
 /// Largest answer. A page of 1,000 nodes has less than half a MiB.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -86,9 +86,7 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
     let success = (200..300).contains(&status);
     let has_no_body = bytes.is_empty() && status != 200;
     let body: Result<Value, _> = if has_no_body { Ok(Value::Null) } else { serde_json::from_slice(bytes) };
-    let text = |value: &Value, name: &str| {
-        value.get(name).and_then(Value::as_str).map(|text| printable(&without_routes(text)))
-    };
+    let text = |value: &Value, name: &str| value.get(name).and_then(Value::as_str).map(printable);
 
     match body {
         Ok(body) if success => Ok(body),
@@ -107,10 +105,15 @@ pub(super) fn parse_response(status: u16, bytes: &[u8]) -> Result<Value, Failure
         )),
         Ok(body) => {
             let message = text(&body, "detail").or_else(|| text(&body, "title"));
+            let mut more = body.as_object().cloned().map(Box::new);
+            // A command may replace the hint, and the parts would then contradict it.
+            if let Some(more) = &mut more {
+                more.remove("hint_parts");
+            }
             Err(Failure {
-                hint: own_hint(&body).or_else(|| text(&body, "hint")),
+                hint: own_hint(&body).or_else(|| hints::of_problem(&body).as_deref().map(printable)),
                 code: Some(text(&body, "code").unwrap_or_else(|| status.to_string())),
-                more: body.as_object().cloned().map(Box::new),
+                more,
                 ..Failure::plain(message.unwrap_or_else(|| format!("rejected with status {status}")))
             })
         }

@@ -1,4 +1,4 @@
-use api::problem::Code;
+use api::problem::{Code, Problem};
 use api::view::{AccountView, GroupStatus, Status};
 use kernel::{Amount, ClusterId};
 use net::keys::NodeKey;
@@ -46,8 +46,10 @@ fn a_problem_is_shown_with_detail_hint_and_code() {
         "error: asked 50, earned 10 [overclaim]\n  where: POST /v1/claims\n  hint: ask for less\n"
     );
 
-    let body = br#"{"code":"unknown_node","hint":"`pingward nodes` (GET /v1/nodes) lists all nodes"}"#;
-    assert_eq!(parse_response(404, body).unwrap_err().hint.unwrap(), "`pingward nodes` lists all nodes");
+    let body = serde_json::to_vec(&Problem::of(Code::UnknownNode).view(None)).unwrap();
+    let failure = parse_response(404, &body).unwrap_err();
+    assert_eq!(failure.fact("hint_parts"), None);
+    assert_eq!(failure.hint.unwrap(), "check the key or name; `pingward nodes` lists all nodes");
 
     let failure = parse_response(502, b"<html>").unwrap_err();
     assert_eq!(failure.message, "the answer is not JSON (status 502)");

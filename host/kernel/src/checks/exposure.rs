@@ -23,8 +23,7 @@ const CHARS_PER_BREAK: usize = 4;
 
 /// Why a URL is refused. The text does not quote the URL.
 pub const KEY_IN_URL: &str = "the URL seems to contain a key, and would become public";
-pub const KEY_IN_URL_HINT: &str = "remove the key, and let the check's path send {secret} from `checks.secret_file`; \
-     if the URL is no secret, add `--declare-public`";
+pub const KEY_IN_URL_HINT: &str = "remove the key, and let the check's path send {secret} from `checks.secret_file`";
 
 /// A part of a check's request that seems to have a credential in place of the placeholder.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -89,6 +89,7 @@ impl PolicyChange {
             round: self.round.map(|round| round.0),
             detail: String::new(),
             hint: None,
+            hint_parts: None,
             version: Some(policy.and_then(|policy| non_empty(&policy.version))),
             notice_rounds: Some(notice.map(|notice| notice.rounds)),
             notice_ms: Some(notice.map(|notice| notice.ms)),

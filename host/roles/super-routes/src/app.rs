@@ -9,6 +9,8 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use kernel::{Feature, State};
 use rest::capacity::{AnyValue, ReadLimiter, blocking, downcast};
@@ -77,7 +79,7 @@ impl App {
                 if problem.code != Code::NoLeader {
                     return problem;
                 }
-                problem.hint("add `--read local` to read this super's state, which may be old")
+                problem.hint(hint!["add ", ActionKind::ReadLocal, " to read this super's state, which may be old"])
             }),
         }
     }

@@ -8,6 +8,8 @@ pub mod restore;
 pub mod settings;
 pub mod time;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{AddBody, RemoveBody};
 use api::view::{MemberChanged, MemberView, Members, name_of, non_empty, nonzero_round};
@@ -282,8 +284,11 @@ async fn change_now(app: &App, by: &ChangeAuthor, change: ChangeRequest) -> Resu
 /// Converts an error of the group. The detail is the group's own text, which has the exact numbers.
 fn change_problem(error: ChangeError) -> Problem {
     match error {
-        ChangeError::Group(GroupError::Unknown) => Problem::from(GroupError::Unknown)
-            .hint("look at `pingward cluster members` before you retry: the change may have been applied"),
+        ChangeError::Group(GroupError::Unknown) => Problem::from(GroupError::Unknown).hint(hint![
+            "look at ",
+            ActionKind::ListSupers,
+            " before you retry: the change may have been applied"
+        ]),
         ChangeError::Group(error) => error.into(),
         ChangeError::Refused { code, detail } => {
             let code = match code {

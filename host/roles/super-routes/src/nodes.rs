@@ -21,6 +21,8 @@ pub(crate) mod removal;
 pub(crate) mod strips;
 pub(crate) mod summary;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::text::format_utc;
 use api::view::{Cause, HistoryLinks, MemberChecks, MoveView, NodeDetail, NodeObservation, successor};
@@ -135,8 +137,11 @@ pub fn unknown_node(node: &NodeId, state: &Cluster) -> Problem {
 /// The error for a key that belongs to no follower.
 pub fn no_member(node: &NodeId, state: &Cluster) -> Problem {
     explain_status(node, state).unwrap_or_else(|| {
-        Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
-            .hint("use the key of a follower that has joined; `pingward nodes` lists them")
+        Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster")).hint(hint![
+            "use the key of a follower that has joined; ",
+            ActionKind::ListNodes,
+            " lists them"
+        ])
     })
 }
 

@@ -4,7 +4,9 @@
 pub mod maintenance;
 pub mod objections;
 
+use api::action::ActionKind;
 use api::envelope::Envelope;
+use api::hint;
 use api::payload::{
     KeyReplacementPayload, OwnerPayload, Payload as _, PayloadKind, PayoutAddressPayload, RetirementPayload,
 };
@@ -56,7 +58,8 @@ fn explain_rejection(rejection: Rejection, request: &OwnerRequest, state: &Clust
     } else if problem.code == Code::SlowDown {
         problem.with("retry_ms", state.meta.settings.interval_ms)
     } else if problem.code == Code::StaleSequence {
-        problem.hint("`pingward nodes NODE` shows what was done; for a new request, sign it with a free sequence")
+        problem
+            .hint(hint![ActionKind::ShowNode, " shows what was done; for a new request, sign it with a free sequence"])
     } else {
         problem
     }

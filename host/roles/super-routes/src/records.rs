@@ -13,6 +13,8 @@ pub mod validators;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{CertificateView, RecordView, RecordsPage, header_text, signature_text};
 use base64::Engine as _;
@@ -108,8 +110,11 @@ impl SuperApi {
 
 /// The error for a query that only other roles can answer.
 fn not_on_super(why: &str) -> Problem {
-    Problem::new(Code::BadQuery, why)
-        .hint("ask a follower or a validator; `pingward validators list` shows the validators")
+    Problem::new(Code::BadQuery, why).hint(hint![
+        "ask a follower or a validator; ",
+        ActionKind::ListValidators,
+        " shows the validators"
+    ])
 }
 
 /// What a super can say of a record that its state lacks, in its own incarnation or in all. It asks no validator.

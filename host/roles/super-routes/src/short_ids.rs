@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::hint;
 use api::problem::{Code, Problem};
 use kernel::members::Member;
 use kernel::members::list::is_member_name;
@@ -143,7 +144,7 @@ async fn suggest_name(app: &App, text: &str, problem: Problem) -> Problem {
     // The comparison takes too long to hold the lock on the state.
     match app.capacity.lists.run(app.capacity_timeout(), move || nearest_name(&typed, &names.body)).await {
         Ok(Some(similar)) => {
-            let hint = format!("did you mean `{similar}`? If not: {}", Code::UnknownNode.row().hint);
+            let hint = hint![format!("did you mean `{similar}`? If not: "), Code::UnknownNode.hint()];
             problem.hint(hint).with("similar", similar)
         }
         Ok(None) | Err(_) => problem,

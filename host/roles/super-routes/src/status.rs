@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use api::action::ActionKind;
 use api::problem::Problem;
 use api::view::{
     self, BackupStatus, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks,
@@ -119,9 +120,11 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
         return Ok(vec![Check::required("in_group", Some(why.to_string()))]);
     }
     if part.group.replica().is_none() {
-        let why = "this super has not joined a group yet: its log says what it waits for, such as a \
-                   `pingward cluster add` on a super of the group";
-        return Ok(vec![Check::required("in_group", Some(why.into()))]);
+        let why = format!(
+            "this super has not joined a group yet: its log says what it waits for, such as a {} on a super of the group",
+            ActionKind::AddSuper
+        );
+        return Ok(vec![Check::required("in_group", Some(why))]);
     }
 
     let alerts = part.alerts.clone();
@@ -131,7 +134,7 @@ pub async fn checks(app: &App) -> Result<Vec<Check>, Problem> {
 
     let slots = app.read(Freshness::LOCAL, |state| Slot::ALL.map(|slot| SlotStatus::of(slot, state))).await?.body;
     let accepts_followers = part.metrics.open.get() != 0;
-    let not_participating = (!accepts_followers).then(|| participation_failure(is_leader).to_string());
+    let not_participating = (!accepts_followers).then(|| participation_failure(is_leader));
 
     Ok(vec![
         Check::required("leader", no_working_leader),
@@ -167,13 +170,15 @@ fn leader_failure(health: &Health, is_catching_up: bool) -> Option<String> {
     is_catching_up.then(|| format!("the new leader {leader} is still applying earlier log entries; wait"))
 }
 
-const fn participation_failure(is_leader: bool) -> &'static str {
+fn participation_failure(is_leader: bool) -> String {
     if is_leader {
-        "this super is the leader, but settles no rounds: check its log for errors, and its disk"
-    } else {
-        "this super does not participate in rounds: check that it is a voter and can reach the leader, with \
-         `pingward cluster members` on another super"
+        return "this super is the leader, but settles no rounds: check its log for errors, and its disk".into();
     }
+    format!(
+        "this super does not participate in rounds: check that it is a voter and can reach the leader, with {} on \
+         another super",
+        ActionKind::ListSupers
+    )
 }
 
 /// Describes the active policies that cannot run on this super; `None` if all can.
@@ -201,7 +206,9 @@ fn paused_moves(slots: &[SlotStatus]) -> Option<String> {
     for status in slots.iter().filter(|status| status.has_held_moves) {
         let slot = status.slot;
         failures.push(format!(
-            "moves of the {slot} policy are paused; run `pingward policy accept {slot}` or `pingward policy rollback {slot}`"
+            "moves of the {slot} policy are paused; run {} or {}",
+            ActionKind::AcceptPolicy.of([slot]),
+            ActionKind::RollBackPolicy.of([slot])
         ));
     }
     join_failures(&failures)

@@ -3,6 +3,8 @@
 
 use std::collections::VecDeque;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use kernel::{Digest, NodeId};
 use parking_lot::Mutex;
@@ -46,7 +48,7 @@ impl AcceptedRecords {
             Code::UnknownRecord => {
                 let detail = format!("record {sequence} is accepted, and is waiting for the validators to seal it");
                 Problem::new(Code::UnknownRecord, detail)
-                    .hint("read it again later, or repeat its submission as POST /v1/records?wait=sealed")
+                    .hint(hint!["read it again later, or repeat its submission as ", ActionKind::SubmitUntilSealed])
                     .with("state", "ordered")
                     .with("author", author.to_string())
             }

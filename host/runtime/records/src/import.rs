@@ -4,8 +4,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::action::ActionKind;
 use api::directory::{self, Directory, ImportedSets, SetError, Signers};
 use api::envelope::Envelope;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::saved_keys::SavedKeys;
 use api::view::{ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_json};
@@ -79,10 +81,12 @@ pub async fn import_keys(State(app): State<RecordsApp>, request: Request) -> Res
     if keys.directory.sets_missing_in(&after) > 0 {
         let detail =
             format!("the supers have not accepted the keys, which the super {} has signed", keys.signer.short());
-        return Err(Problem::new(Code::NotImported, detail).hint(
-            "import on a validator of the set, while the supers have a leader. If the backup does not know that super, \
-             first run `pingward record import --keys FILE` on a super",
-        ));
+        return Err(Problem::new(Code::NotImported, detail).hint(hint![
+            "import on a validator of the set, while the supers have a leader. If the backup does not know that \
+                 super, first run ",
+            ActionKind::ImportKeys,
+            " on a super"
+        ]));
     }
 
     let changed = keys.directory.sets_missing_in(&before) as u64;

@@ -7,6 +7,8 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
 use kernel::records::absence::{Absence, Unsearched};
@@ -128,9 +130,13 @@ fn not_found(sync: &RecordSync, own: &Unsearched, answers: &[Result<Unsearched, 
     match (absence, answers.iter().find_map(|answer| answer.as_ref().err())) {
         (Absence::NeverSealed, _) => Problem::of(Code::UnknownRecord),
         (Absence::Deleted, _) => Problem::of(Code::RecordDeleted),
-        (Absence::Unreachable, None) => unreachable(
-            "it is not stored here, and the validators lack records; `pingward validators list` counts them",
-        ),
+        (Absence::Unreachable, None) => {
+            unreachable("it is not stored here, and the validators lack records").hint(hint![
+                "the record may exist: retry later; ",
+                ActionKind::ListValidators,
+                " counts the missing records"
+            ])
+        }
         (Absence::Unreachable, Some(why)) => {
             let detail = format!("it is not stored here, and fetching it from a validator failed: {why}");
             // A node that may not read gains nothing by a retry.

@@ -11,9 +11,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::action::{ActionKind, Hint};
 use api::directory::Directory;
 use api::header;
 use api::header::NONCE_CHARS;
+use api::hint;
 use api::problem::{Code, Problem};
 use kernel::base::format::pluralize;
 use kernel::records::order::OrderResult;
@@ -244,12 +246,14 @@ pub(crate) async fn order_or_find(
 }
 
 /// A record for the restored cluster has another digest, so a blind repeat could be sealed a second time.
-pub(crate) fn other_cluster_hint(record: &Record) -> String {
-    format!(
-        "if you submitted it before a restore, it may be sealed: see GET /v1/records/{}. Only if it is unknown there, \
-         submit it for the cluster that GET /v1/status names",
-        record.digest()
-    )
+pub(crate) fn other_cluster_hint(record: &Record) -> Hint {
+    hint![
+        "if you submitted it before a restore, it may be sealed: see ",
+        ActionKind::GetRecord.of([record.digest()]),
+        ". Only if it is unknown there, submit it for the cluster that ",
+        ActionKind::GetStatus,
+        " names",
+    ]
 }
 
 /// Why the supers have not ordered a record.
@@ -258,11 +262,14 @@ fn refusal(rejection: Rejection, author: NodeId) -> Problem {
 
     let fee = pluralize(&needed, "point", "points");
     let detail = format!("the fee for this record is {fee}, and the author's wallet has {balance}");
-    Problem { detail, ..rejection.into() }.hint(format!(
-        "nothing was charged. A member fills this wallet with `pingward claim --amount POINTS --to {author}`, or with \
-         `pingward transfer`. It lacks {}; a new wallet also pays guardrails.wallet_fee, by default 1 point",
-        pluralize(&needed.0.saturating_sub(balance.0), "point", "points")
-    ))
+    let lack = pluralize(&needed.0.saturating_sub(balance.0), "point", "points");
+    Problem { detail, ..rejection.into() }.hint(hint![
+        "nothing was charged. A member fills this wallet with ",
+        ActionKind::Claim.of(["POINTS".to_owned(), author.to_string()]),
+        ", or with ",
+        ActionKind::Transfer,
+        format!(". It lacks {lack}; a new wallet also pays guardrails.wallet_fee, by default 1 point"),
+    ])
 }
 
 /// The end of the step that contains a time.

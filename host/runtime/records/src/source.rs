@@ -6,7 +6,9 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::action::ActionKind;
 use api::directory::Directory;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
@@ -93,7 +95,8 @@ impl Source for LocalStore {
                 }
             };
             if timeout(OPEN_TIMEOUT, opening).await.is_err() {
-                return Err(Problem::new(Code::NotReady, "its stores are not open; `pingward status` says why"));
+                return Err(Problem::new(Code::NotReady, "its stores are not open")
+                    .hint(hint![ActionKind::ShowStatus, " says why"]));
             }
 
             let sync = self.sync.borrow().clone();

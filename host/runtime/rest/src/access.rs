@@ -15,6 +15,8 @@ pub(crate) mod whoami;
 
 use std::convert::Infallible;
 
+use api::action::ActionKind;
+use api::hint;
 use api::key_token::{self, KeyToken, Scope};
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, MatchedPath};
@@ -289,7 +291,7 @@ fn expired_token(operator: &NamedOperator, now_ms: u64) -> Problem {
     // In whole seconds, and at least one.
     let ago = format_duration(now_ms.saturating_sub(expires_ms.unwrap_or(now_ms)).max(1_000) / 1_000 * 1_000);
     Problem::new(Code::BadToken, format!("the token of {name} expired {ago} ago"))
-        .hint(format!("ask an admin for a new one: `pingward operators add {name} --role {role}`"))
+        .hint(hint!["ask an admin for a new one: ", ActionKind::AddOperator.of([name.to_string(), role.to_string()])])
         .with("expires_ms", *expires_ms)
 }
 
@@ -298,19 +300,24 @@ fn unknown_token(app: &App) -> Problem {
     let (detail, hint) = match (app.context.role == Role::Super, app.admin.digest().is_some()) {
         (true, true) => (
             "the token is wrong or was revoked",
-            "use a token from `pingward operators add`, or the content of data_dir/admin.token of this super",
+            hint![
+                "use a token from ",
+                ActionKind::AddOperator,
+                ", or the content of data_dir/admin.token of this super"
+            ],
         ),
         (true, false) => (
             "the token is wrong or was revoked; this super accepts no admin token",
-            "use a token from `pingward operators add`, or the socket data_dir/admin.sock",
+            hint!["use a token from ", ActionKind::AddOperator, ", or the socket data_dir/admin.sock"],
         ),
         (false, true) => (
             "the token differs from the admin token of this node",
-            "use the content of data_dir/admin.token of this node; only supers accept the tokens of named operators",
+            "use the content of data_dir/admin.token of this node; only supers accept the tokens of named operators"
+                .into(),
         ),
         (false, false) => (
             "this node accepts no admin token",
-            "use the socket data_dir/admin.sock; only supers accept the tokens of named operators",
+            "use the socket data_dir/admin.sock; only supers accept the tokens of named operators".into(),
         ),
     };
 

@@ -40,7 +40,7 @@ impl<S: Sync, T: DeserializeOwned, const LIMIT: usize> FromRequest<S> for JsonBo
 }
 
 pub(crate) fn json_problem(error: json_input::JsonInputError) -> Problem {
-    Problem { hint: error.hint, ..Problem::new(Code::BadJson, error.message) }
+    Problem { hint: error.hint.map(Into::into), ..Problem::new(Code::BadJson, error.message) }
 }
 
 /// Reads a JSON object, such as an envelope or its payload.

@@ -1,6 +1,8 @@
 //! The rule that no part of a request is ignored. A route takes only the parameters that it declares, and `dry_run`
 //! never lets a change happen.
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{
     ActivateAllBody, AddMaintenanceBody, BanBody, CompensateBody, LiftBody, LiftMaintenanceBody, RemoveAbsentBody,
@@ -47,7 +49,9 @@ pub(crate) fn reject_undeclared(route_method: &RouteMethod, uri: &Uri) -> Result
     Err(match nearest(&shortened(name, 64), declared.iter().map(String::as_str)) {
         Some(near) => problem.hint(format!("did you mean `{near}`?")),
         None if route_method.method == Method::GET => problem,
-        None => problem.hint("put the fields of a change into its body; GET /openapi.json describes it"),
+        None => {
+            problem.hint(hint!["put the fields of a change into its body; ", ActionKind::GetOpenApi, " describes it"])
+        }
     })
 }
 

@@ -8,6 +8,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use axum::Router;
 use axum::extract::{ConnectInfo, Request};
@@ -169,7 +171,11 @@ impl Endpoint {
         }
         let problem = Problem::new(Code::WrongMethod, format!("{path} does not support {}", request.method()));
         let reads_slot = self.route == STAGE_ROUTE && method.is_safe();
-        Err(if reads_slot { problem.hint("GET /v1/policies has the policies of all slots") } else { problem })
+        Err(if reads_slot {
+            problem.hint(hint![ActionKind::GetPolicies, " has the policies of all slots"])
+        } else {
+            problem
+        })
     }
 
     /// Logs a problem, and builds its response.

@@ -1,6 +1,7 @@
 //! Records in DSSE envelopes. The kernel reads all other signed requests.
 
 use api::envelope::Envelope;
+use api::hint;
 use api::problem::{Code, Problem};
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
@@ -53,8 +54,8 @@ pub fn read_envelope(body: &[u8]) -> Option<Result<UnverifiedPayload, Problem>> 
         Err(_) => return None,
     };
 
-    let cure = problem.hint.as_deref().unwrap_or(problem.code.row().hint);
-    let hint = format!("{cure}. To record a document as it is, send it with `Content-Type: application/octet-stream`");
+    let as_document = ". To record a document as it is, send it with `Content-Type: application/octet-stream`";
+    let hint = hint![problem.effective_hint(), as_document];
     Some(Err(problem.hint(hint)))
 }
 

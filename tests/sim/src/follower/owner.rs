@@ -136,8 +136,8 @@ impl World {
                 }
                 continue;
             }
-            let remedy = view.refused.as_ref().map(|refused| refused.explanation.remedy.as_str());
-            let message = [view.failed.as_deref(), remedy].map(Option::unwrap_or_default).concat();
+            let remedy = view.refused.as_ref().map(|refused| refused.explanation.remedy.to_string());
+            let message = [view.failed.as_deref(), remedy.as_deref()].map(Option::unwrap_or_default).concat();
             let refusal = view.refused.as_ref().map(|refused| refused.refusal.clone());
             drop(view);
             if let Some(HelloRejection::NotAdmitted(error)) = refusal {

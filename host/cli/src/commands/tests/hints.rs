@@ -2,6 +2,9 @@
 
 use std::path::Path;
 
+use api::action::{Action, ActionKind};
+use clap::error::ErrorKind;
+
 use super::*;
 
 /// The commands in backticks in a source file, without its comments and its tests.
@@ -77,5 +80,54 @@ fn every_command_in_a_hint_exists_and_has_its_options() {
             wrong.extend(unknown_word(&program, &line).map(|word| format!("{}: `{word}` in `{line}`", file.display())));
         }
     }
-    assert!(count > 300 && wrong.is_empty(), "{count} commands: {wrong:#?}");
+    assert!(count > 100 && wrong.is_empty(), "{count} commands: {wrong:#?}");
+}
+
+/// A valid value for a placeholder of an action. All others take any word.
+fn sample(kind: ActionKind, placeholder: &str) -> &'static str {
+    match placeholder {
+        "address" => "192.0.2.1:7001",
+        "digest" | "policy" => "sha256:ca978112ca1bbdcafac231b39a23dc4da786eff8147c4e72b9807785afee48bb",
+        "duration" => "10s",
+        "key" | "public_key" => "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",
+        "number" | "points" | "round" => "7",
+        "role" if kind == ActionKind::CreateToken => "follower",
+        "role" => "admin",
+        "setting" => "round.interval_ms",
+        "slot" => "ban",
+        "time" => "2026-01-01T00:00:00Z",
+        "url" => "https://example.org",
+        _ => "sample",
+    }
+}
+
+#[test]
+fn the_command_of_every_action_parses() {
+    let mut program = Cli::command();
+    program.build();
+    let mut paths = Vec::new();
+    walk(&program, "pingward", &mut |_, path| paths.push(path.to_owned()));
+
+    // A hint may name a command without its required arguments. Clap checks those last.
+    let mut error_of = |line: &str| {
+        let error = program.try_get_matches_from_mut(line.split(' ')).err()?;
+        (error.kind() != ErrorKind::MissingRequiredArgument).then(|| format!("{line}: {error}"))
+    };
+    assert!(error_of("pingward claim --read local").is_some());
+
+    let mut wrong = Vec::new();
+    for &kind in ActionKind::ALL {
+        let Action { command, route, .. } = kind.of(kind.placeholders().map(|name| sample(kind, name)));
+        let Some(command) = command else {
+            assert!(route.is_some(), "{kind:?} has neither a command nor a route");
+            continue;
+        };
+
+        if kind.option().is_none() {
+            wrong.extend(error_of(&command));
+        } else if paths.iter().all(|path| error_of(&format!("{path} {command}")).is_some()) {
+            wrong.push(format!("no command accepts {command}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }

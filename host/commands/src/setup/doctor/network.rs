@@ -356,7 +356,7 @@ async fn check_supers(
         }
         findings.push(url::check_supers(&urls).await);
         match not_admitted.map(explain_admission) {
-            Some(Explanation { what, remedy }) => findings.push(Finding::problem("member", what, remedy)),
+            Some(Explanation { what, remedy }) => findings.push(Finding::problem("member", what, remedy.to_string())),
             None => findings.extend(service::ask_supers(config, key, known, &answering).await),
         }
         findings.extend(service::check_name(config).await);

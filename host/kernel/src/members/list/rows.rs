@@ -140,7 +140,7 @@ impl fmt::Display for Skip {
             ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),
-            Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}"),
+            Self::KeyInUrl => write!(f, "{KEY_IN_URL}; {KEY_IN_URL_HINT}; if the URL is no secret, add `--declare-public`"),
         }
     }
 }

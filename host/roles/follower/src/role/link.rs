@@ -350,7 +350,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
         return Err(FollowerError::Retired);
     }
     if shared.settings.stop_at_first_failure {
-        return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy });
+        return Err(FollowerError::Refused { code, what: explanation.what, cure: explanation.remedy.to_string() });
     }
 
     // A node that is attached elsewhere is still pinged, so one busy super is not worth a warning.
@@ -364,7 +364,7 @@ fn report_rejection(shared: &SharedState, refusal: &HelloRejection, wait: Durati
         tracing::warn!(
             code,
             why = explanation.what,
-            cure = explanation.remedy,
+            cure = explanation.remedy.to_string(),
             retry_in_s = whole_seconds(wait),
             away,
             "refused"

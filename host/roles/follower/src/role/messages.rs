@@ -1,6 +1,8 @@
 //! Texts about a follower, for its log and its status.
 
 use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
+use api::action::{Action, ActionKind, Hint, Machine};
+use api::hint;
 use api::text::after_standing;
 use api::text::format_utc;
 use kernel::Standing;
@@ -20,23 +22,23 @@ pub struct Explanation {
     /// What happened.
     pub what: String,
     /// What to do about it.
-    pub remedy: String,
+    pub remedy: Hint,
 }
 
 /// Explains a refusal and its remedy.
 pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
-    const JOIN_AGAIN: &str = "stop the node, and run `pingward join TOKEN --no-run` in its folder with a new token";
+    let join_again = hint!["stop the node, and run ", ActionKind::Join, " in its folder with a new token"];
     let (what, remedy) = match refusal {
         HelloRejection::WrongCluster { ours, ancestors } if !ancestors.is_empty() => (
             format!(
                 "the super has restored a backup as {ours}, but it is not a current super of this node's cluster, or \
                  that incarnation does not continue this node's"
             ),
-            format!("if the operator confirms the restore, {JOIN_AGAIN}"),
+            hint!["if the operator confirms the restore, ", join_again],
         ),
         HelloRejection::WrongCluster { ours, .. } => (
             format!("the super belongs to the cluster {ours}, which is not this node's"),
-            format!("set cluster.id and cluster.supers; if that cluster was created again on purpose, {JOIN_AGAIN}"),
+            hint!["set cluster.id and cluster.supers; if that cluster was created again on purpose, ", join_again],
         ),
         HelloRejection::Outdated { accept } => (
             format!("this release speaks protocol {OURS}, the cluster accepts {accept}"),
@@ -63,8 +65,11 @@ pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
             "the super cannot accept this node now: the supers have no leader, or this super is catching up or has no \
              free capacity"
                 .into(),
-            "wait: the node retries automatically; if this lasts, ask the operator to run `pingward status` on a super"
-                .into(),
+            hint![
+                "wait: the node retries automatically; if this lasts, ask the operator to run ",
+                Action::from(ActionKind::ShowStatus).on(Machine::Super),
+                " on a super",
+            ],
         ),
         HelloRejection::Full { what, .. } => (
             format!("the cluster is at capacity: {what}"),
@@ -98,13 +103,17 @@ pub fn explain_rejection(refusal: &HelloRejection) -> Explanation {
 
 /// Explains why a key may not be a member, and the remedy.
 pub fn explain_admission(error: AdmissionError) -> Explanation {
-    const NEW_TOKEN: &str = "ask the operator for a join token and run `pingward join TOKEN --no-run` in the node's \
-                             folder, or send the operator this node's key for `pingward nodes admit`; a running node \
-                             retries automatically";
+    let new_token = hint![
+        "ask the operator for a join token and run ",
+        ActionKind::Join,
+        " in the node's folder, or send the operator this node's key for ",
+        ActionKind::AdmitKey,
+        "; a running node retries automatically",
+    ];
     let (what, remedy) = match error {
-        AdmissionError::NotInvited => ("this network admits only invited nodes".into(), NEW_TOKEN.into()),
-        AdmissionError::UnknownInvitation => ("the invitation has expired or was revoked".into(), NEW_TOKEN.into()),
-        AdmissionError::UsedInvitation => ("the invitation is used up".into(), NEW_TOKEN.into()),
+        AdmissionError::NotInvited => ("this network admits only invited nodes".into(), new_token),
+        AdmissionError::UnknownInvitation => ("the invitation has expired or was revoked".into(), new_token),
+        AdmissionError::UsedInvitation => ("the invitation is used up".into(), new_token),
         AdmissionError::Expelled => (
             "an operator has expelled this node's key".into(),
             "stop the node, unless an admin admits the key again; its earned points can still be claimed".into(),

@@ -1,5 +1,7 @@
 //! Decisions about keys: operators admit a key without an invitation, or expel one permanently.
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{AdmitBody, ExpelBody};
 use api::view::{Changed, KeyView, Keys};
@@ -129,8 +131,12 @@ async fn apply_to_key(
         if problem.code != Code::WrongRole {
             return problem;
         }
-        Problem::new(Code::WrongRole, "the key belongs to a super or a validator").hint(
-            "name the key of a follower; `pingward cluster remove` and `pingward validators remove` remove others",
-        )
+        Problem::new(Code::WrongRole, "the key belongs to a super or a validator").hint(hint![
+            "name the key of a follower; ",
+            ActionKind::RemoveSuper,
+            " and ",
+            ActionKind::RemoveValidator,
+            " remove others"
+        ])
     })
 }

@@ -1,6 +1,8 @@
 //! Relays sealed records from a validator to a client that makes a backup.
 
+use api::action::ActionKind;
 use api::directory::parse_genesis;
+use api::hint;
 use api::problem::{Code, Problem};
 use axum::extract::State;
 use config::PeerAddress;
@@ -56,8 +58,11 @@ pub async fn backup_records(
 }
 
 fn no_records(why: &str) -> Problem {
-    Problem::new(Code::NotReady, format!("the validator sends no records: {why}"))
-        .hint("ask another validator; `pingward validators list` shows their addresses")
+    Problem::new(Code::NotReady, format!("the validator sends no records: {why}")).hint(hint![
+        "ask another validator; ",
+        ActionKind::ListValidators,
+        " shows their addresses"
+    ])
 }
 
 fn parse_ranges(text: &str) -> Option<RecordSet> {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::explanation::Explanation;
 use axum::extract::State;
@@ -81,7 +83,10 @@ pub async fn explain(
 
 fn no_follower(node: &NodeId, state: &kernel::State) -> Problem {
     explain_status(node, state).unwrap_or_else(|| {
-        Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster"))
-            .hint("only followers are judged; `pingward nodes` lists them")
+        Problem::new(Code::UnknownNode, format!("{node} is not a follower of this cluster")).hint(hint![
+            "only followers are judged; ",
+            ActionKind::ListNodes,
+            " lists them"
+        ])
     })
 }

@@ -1,5 +1,7 @@
 //! An operator's approval of the endpoint at which supers check a member.
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{EndpointBody, Reason};
 use api::view::ApprovedEndpoint;
@@ -46,7 +48,8 @@ pub fn parse_endpoint(
     })?;
 
     if !declare_public && app.part.group.read(PublishedKeys::of).is_new_key(&parsed) {
-        return Err(Problem::new(Code::BadEndpoint, format!("endpoint: {KEY_IN_URL}")).hint(KEY_IN_URL_HINT));
+        let hint = hint![KEY_IN_URL_HINT, hint!["; if the URL is no secret, add ", ActionKind::DeclarePublic]];
+        return Err(Problem::new(Code::BadEndpoint, format!("endpoint: {KEY_IN_URL}")).hint(hint));
     }
     Ok(parsed)
 }

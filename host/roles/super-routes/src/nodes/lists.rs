@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{Changed, FirstOwnerBody, ListSynced, Lists, SyncListBody};
 use axum::extract::State;
@@ -81,7 +83,8 @@ pub async fn sync_list(
     }
 
     let detail = format!("other requests keep changing the list {}; this sync was not applied", sync.list);
-    Err(Problem::new(Code::Changed, detail).hint("`pingward changes` shows who changes it; then sync again"))
+    Err(Problem::new(Code::Changed, detail)
+        .hint(hint![ActionKind::ListChanges, " shows who changes it; then sync again"]))
 }
 
 struct SyncRequest {
@@ -165,10 +168,10 @@ fn warn_about_interval(state: &Cluster, new_rows: &[&ListRow]) -> Option<String>
 
     let supers = state.meta.seats.len();
     Some(format!(
-        "These are other people's servers, and each gets {} every {}. For longer rounds: `pingward cluster set \
-         round.interval_ms 5m`.",
+        "These are other people's servers, and each gets {} every {}. For longer rounds: {}.",
         pluralize(&supers, "request", "requests"),
         exact_duration(interval_ms.into()),
+        ActionKind::SetSetting.of(["round.interval_ms", "5m"]),
     ))
 }
 
@@ -178,11 +181,10 @@ fn warn_about_check(state: &Cluster, plan: &SyncPlan, new_rows: &[&ListRow]) -> 
         if plan.members_after == 0 {
             return None;
         }
-        return Some(
-            "No check is active, so these nodes will be neither up nor in the pool. Stage and activate a check, and run \
-             `pingward cluster set checks.mode observe`."
-                .into(),
-        );
+        return Some(format!(
+            "No check is active, so these nodes will be neither up nor in the pool. Stage and activate a check, and run {}.",
+            ActionKind::SetSetting.of(["checks.mode", "observe"])
+        ));
     };
 
     let mismatches = new_rows.iter().filter(|row| !row.endpoint.fits(check.transport)).count();

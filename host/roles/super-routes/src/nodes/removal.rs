@@ -1,5 +1,7 @@
 //! Removal of members that left. The cluster removes them itself after `guardrails.forget_days`.
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{Reason, RemoveAbsentBody};
 use api::view::{Changed, Removed};
@@ -97,7 +99,7 @@ async fn require_no_points(
 
     let points = pluralize(&points, "earned point", "earned points");
     Err(Problem::new(Code::NotRemovable, format!("the removal would take {points} out of all future payouts"))
-        .hint("pay them out first; if this network makes no payouts, add `--to-wallets`"))
+        .hint(hint!["pay them out first", hint!["; if this network makes no payouts, add ", ActionKind::ToWallets]]))
 }
 
 /// 0 for a member that the kernel does not remove, because its refusal has the better reason.

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use api::action::ActionKind;
 use api::envelope::Envelope;
+use api::hint;
 use api::payload::{ClaimPayload, Payload as _};
 use api::problem::Problem;
 use api::view::Paid;
@@ -83,9 +85,12 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
             Err(Problem::from(Rejection::SlowDown).with("retry_ms", interval_ms))
         }
         Err(Rejection::UnknownNode) if app.peek(move |state| state.wallets.contains_key(&node)).await? => {
-            Err(Problem::from(Rejection::UnknownNode).hint(
-                "the points of a removed node are in its wallet: see `pingward accounts KEY` and `pingward transfer`",
-            ))
+            Err(Problem::from(Rejection::UnknownNode).hint(hint![
+                "the points of a removed node are in its wallet: see ",
+                ActionKind::ShowAccount.in_full(),
+                " and ",
+                ActionKind::Transfer
+            ]))
         }
         Err(reject) => Ok(ClaimOutcome { result: Err(Problem::of_signed(reject, expires_ms)), repeated }),
     }

@@ -10,6 +10,8 @@ mod payments;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::text::{by_name, format_utc};
 use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, non_empty};
@@ -277,8 +279,8 @@ impl Request {
     pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
         if let Some(node) = self.find_unknown_node(store)? {
             let detail = format!("keys: {node} is not a follower, and history has none with this key");
-            let hint = "for the nodes of an owner key, use `--owner`";
-            return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint)));
+            let hint = hint!["for the nodes of an owner key, use ", ActionKind::ForOwner];
+            return Ok(Err(Problem::new(Code::UnknownNode, detail).hint(hint).with("node", node.to_string())));
         }
 
         // The default periods do not begin before the cluster's first round.

@@ -1,5 +1,7 @@
 //! Statements: balances and standings that a quorum of the validators has derived and signed.
 
+use api::action::{ActionKind, Hint};
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{HoldingView, StatementView, StatementsView, ValidatorProgress, non_empty, nonzero_round};
 use axum::extract::State;
@@ -105,16 +107,16 @@ fn none_sealed(state: &Cluster) -> Problem {
 /// Why a cluster makes no statements, and the remedy.
 struct WhyOff {
     reason: &'static str,
-    hint: &'static str,
+    hint: Hint,
 }
 
 fn why_off(state: &Cluster) -> WhyOff {
     if state.validators.set.is_empty() {
-        WhyOff { reason: "it has no validators", hint: "an operator adds them with `pingward validators add`" }
+        WhyOff { reason: "it has no validators", hint: hint!["an operator adds them with ", ActionKind::AddValidator] }
     } else if state.meta.settings.statement_rounds == 0 {
-        let hint = "an operator changes that with `pingward cluster set statements.rounds 360`";
+        let hint = hint!["an operator changes that with ", ActionKind::SetSetting.of(["statements.rounds", "360"])];
         WhyOff { reason: "statements.rounds is 0", hint }
     } else {
-        WhyOff { reason: "its upgrade is not complete", hint: "ask again when this super is ready" }
+        WhyOff { reason: "its upgrade is not complete", hint: "ask again when this super is ready".into() }
     }
 }

@@ -2,7 +2,9 @@
 //!
 //! The routes read and replace the list of approvers, show the changes that wait for them, and accept their signatures.
 
+use api::action::ActionKind;
 use api::envelope::Envelope;
+use api::hint;
 use api::payload::{ApprovalPayload, ApproversPayload, ChangeApprovalPayload, Payload as _};
 use api::problem::{Code, Problem};
 use api::request::{Reason, SetApprovers};
@@ -138,8 +140,11 @@ pub async fn set_approvers(
         if problem.code != Code::NotApproved {
             return problem;
         }
-        Problem { detail: format!("the new list of approvers has too few {}", problem.detail), ..problem }
-            .hint("let more of them sign the same list with `pingward sign FILE --key KEY`, then submit it again")
+        Problem { detail: format!("the new list of approvers has too few {}", problem.detail), ..problem }.hint(hint![
+            "let more of them sign the same list with ",
+            ActionKind::Sign,
+            ", then submit it again"
+        ])
     })?;
 
     Ok(ChangeResponse(StatusCode::OK, app.read_changed(ApproversView::of).await?))
@@ -223,7 +228,7 @@ fn explain_rejection(rejection: Rejection, approval: &Approval, state: &Cluster)
     let problem = Problem::of_signed(rejection, approval.expires_ms);
     if state.approvers().is_none() {
         Problem::new(Code::NotAnApprover, "this cluster has no approvers, so nothing needs an approval")
-            .hint("`pingward policy approvers set` names the keys that approve policies")
+            .hint(hint![ActionKind::SetApprovers, " names the keys that approve policies"])
     } else if let (Code::UnknownPolicy, Some(slot)) = (problem.code, approval.slot) {
         Problem::new(Code::UnknownPolicy, format!("{} is not staged in the slot {slot}", approval.subject))
             .hint("an admin stages the policy first; then send the same approval again")
@@ -235,7 +240,7 @@ fn explain_rejection(rejection: Rejection, approval: &Approval, state: &Cluster)
 /// Adds what the approvers must sign to the error `not_approved`.
 pub fn ask_for_approval(problem: Problem, slot: Slot, policy: Digest) -> Problem {
     Problem { detail: format!("the {slot} policy {policy} has too few {}", problem.detail), ..problem }
-        .hint(format!("approvers sign it with `pingward policy approve {slot} {policy} --key FILE`"))
+        .hint(hint!["approvers sign it with ", ActionKind::ApprovePolicy.of([slot.to_string(), policy.to_string()])])
         .with("slot", slot.name())
         .with("digest", policy.to_string())
 }

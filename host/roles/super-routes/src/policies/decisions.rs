@@ -7,6 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::non_empty;
 use axum::extract::State;
@@ -92,7 +94,8 @@ pub async fn decisions(
 ) -> Result<ReadResponse<Decisions>, Problem> {
     if slot == Slot::Signing {
         let detail = "the signing policy decides no rounds: it runs when records arrive";
-        return Err(Problem::new(Code::NotOfRounds, detail).hint("/v1/records/summary counts its refusals by reason"));
+        return Err(Problem::new(Code::NotOfRounds, detail)
+            .hint(hint![ActionKind::GetRecordSummary, " counts its refusals by reason"]));
     }
 
     let window = query.window()?;

@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{
     ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView,
@@ -130,10 +132,11 @@ pub async fn stage(
 /// Adds the policy's digest to an error, for approvers to sign. An outdated built-in component also gets a hint.
 fn describe_refusal(mut problem: Problem, slot: Slot, component_digest: Digest, config_digest: Digest) -> Problem {
     if problem.code == Code::NotAdmitted && api::view::is_earlier_builtin(&component_digest) {
-        problem = problem.hint(format!(
+        problem = problem.hint(hint![
             "this built-in policy is from an earlier release, and may lack newer keys. Fix the config, or stage \
-             this release's version: `pingward policy stage {slot} builtin:NAME --policy-config CONFIG`"
-        ));
+             this release's version: ",
+            ActionKind::StageBuiltin.of([slot]),
+        ]);
     }
     problem.with("digest", Digest::of_policy(component_digest, config_digest).to_string())
 }
@@ -477,7 +480,11 @@ fn find_builtin(slot: Slot, name: &str) -> Result<&'static Builtin, Problem> {
 
     let names: Vec<&str> = of_slot.map(|builtin| builtin.name).collect();
     let detail = format!("builtin: the slot {slot} has no built-in component `{}`", shortened(name, 64));
-    Err(bad_form(detail).hint(format!("use {}; `pingward policy builtins` describes them", names.join(" or "))))
+    Err(bad_form(detail).hint(hint![
+        format!("use {}; ", names.join(" or ")),
+        ActionKind::ListBuiltins,
+        " describes them"
+    ]))
 }
 
 fn bad_form(detail: impl Into<String>) -> Problem {

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::view::{Conditions, HistoryLinks, NodeCounts, ReportedView};
 use axum::extract::State;
@@ -50,7 +52,7 @@ impl SeriesQuery {
         let limit = paging::limit(self.limit, HISTORY_PAGE)? as u64;
         if !(1..=MAX_SERIES_ROUNDS).contains(&(step * limit)) {
             let detail = format!("step: {step} times the limit {limit} is not from 1 to {MAX_SERIES_ROUNDS}");
-            let hint = "change `step` or `limit`; /v1/rounds has older rounds";
+            let hint = hint!["change `step` or `limit`; ", ActionKind::GetRounds, " has older rounds"];
             return Err(Problem::new(Code::BadQuery, detail).hint(hint));
         }
 

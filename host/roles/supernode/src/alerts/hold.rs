@@ -1,6 +1,6 @@
 //! The alert about payouts that wait for a restore, or for its confirmation.
 
-use api::view::{Alert, AlertCode, LOST_HISTORY_HINT, MissingRoundsView};
+use api::view::{Alert, AlertCode, MissingRoundsView, lost_history_hint};
 use kernel::{State, Super};
 
 pub(super) fn alert(state: &State) -> Option<Alert> {
@@ -11,7 +11,7 @@ pub(super) fn alert(state: &State) -> Option<Alert> {
             "the cluster has lost history, as after the return of an old disk: {}; it {stopped} until it is restored",
             missing.text()
         );
-        return Some(AlertCode::RestoreUnconfirmed.alert(summary, LOST_HISTORY_HINT));
+        return Some(AlertCode::RestoreUnconfirmed.alert(summary, lost_history_hint().to_string()));
     }
 
     state.unconfirmed_restore()?;

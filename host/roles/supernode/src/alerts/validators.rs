@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::view::{AlertCode, LOST_HISTORY_HINT};
+use api::view::{AlertCode, lost_history_hint};
 use kernel::records::copies::Copies;
 use kernel::{NodeId, State, Term};
 
@@ -127,7 +127,7 @@ impl Health {
                     "that validator's log has the cure; `pingward statement status` shows all validators",
                 )
             };
-            let hint = if self.has_lost_history { LOST_HISTORY_HINT } else { hint };
+            let hint = if self.has_lost_history { lost_history_hint().to_string() } else { hint.to_owned() };
             let alert = code.alert(format!("the validator {name} signs no statements: {problem}"), hint);
             all.push(alert.about(name).label("name", name));
         }

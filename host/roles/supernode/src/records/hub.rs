@@ -17,8 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api::action::ActionKind;
 use api::directory::same_cluster;
-use api::view::LOST_HISTORY_HINT;
+use api::view::lost_history_hint;
 pub(crate) use disk::DiskReport;
 use first_hellos::FirstHellos;
 use kernel::policies::interface::Slot;
@@ -212,7 +213,7 @@ impl Hub {
         let Some((has_connected, lost)) = validator else {
             self.other_cluster().forget(&node);
             let detail =
-                format!("{node} is not in the set; add it on a super: pingward validators add {node}@HOST:PORT");
+                format!("{node} is not in the set; add it on a super: {}", ActionKind::AddValidator.of([node]));
             return refused(RejectionCode::NotAValidator, detail);
         };
 
@@ -480,7 +481,7 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 /// The advice for an operator whose cluster has a stuck batch.
 pub(crate) fn stuck_hint(has_lost_history: bool) -> String {
     if has_lost_history {
-        return format!("The cluster has lost history: {LOST_HISTORY_HINT}");
+        return format!("The cluster has lost history: {}", lost_history_hint());
     }
     "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`".into()
 }

@@ -149,7 +149,7 @@ fn count_round(record: &RoundRecord, metrics: &SuperMetrics) {
         }
 
         let policy = slot.policy.as_ref().map(Digest::to_string).unwrap_or_default();
-        let hint = capture_hint(slot.slot, record.round);
+        let hint = capture_hint(slot.slot, record.round).to_string();
         tracing::warn!(
             slot = slot.slot.name(),
             round = record.round.0,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::LOST_HISTORY_HINT;
+use api::view::lost_history_hint;
 use kernel::supers::restore::hold::ValidatorAhead;
 use kernel::{Command, LogIndex, NodeId, Reply, RoundId, State};
 use net::grpc::Peer;
@@ -118,7 +118,7 @@ impl StatementsService {
         let ahead = ValidatorAhead { validator, checked, is_replaced, now_ms: self.group.now_ms(), certificate: None };
         let reply = self.group.propose(Command::ValidatorAhead(ahead)).await;
         if reply.map_err(|error| Status::unavailable(error.to_string()))? == Ok(Reply::Changed { count: 1 }) {
-            tracing::error!(%validator, checked = checked.0, hint = LOST_HISTORY_HINT, "a validator has checked rounds that the cluster lacks; payouts wait");
+            tracing::error!(%validator, checked = checked.0, hint = lost_history_hint().to_string(), "a validator has checked rounds that the cluster lacks; payouts wait");
             self.holders.lock().await.insert(validator);
         }
         Ok(())

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use api::action::ActionKind;
 use api::header::BadRecord;
-use api::view::LOST_HISTORY_COMMAND;
 use config::AddressError;
 use kernel::Digest;
 use net::call::CallError;
@@ -26,7 +26,7 @@ pub enum Abstention {
     UnknownCode,
     #[error("the batch is already sealed")]
     AlreadySealed,
-    #[error("other records have these numbers; the supers have lost history, and need `{}`", LOST_HISTORY_COMMAND)]
+    #[error("other records have these numbers; the supers have lost history, and need {}", ActionKind::RestoreGroup)]
     NumbersTaken,
     #[error("this validator signed the root {0} for this batch before")]
     SignedOtherRoot(Digest),

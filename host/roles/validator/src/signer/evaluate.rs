@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::header;
-use api::view::LOST_HISTORY_HINT;
+use api::view::lost_history_hint;
 use compiler::policy_log::log;
 use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::records::certificate::leaves;
@@ -116,7 +116,7 @@ impl Signer {
             Ok(Ok(SignPermission::NumbersTaken)) => {
                 tracing::error!(
                     batch = batch.number,
-                    hint = LOST_HISTORY_HINT,
+                    hint = lost_history_hint().to_string(),
                     "refusing to sign: other records have the numbers of this batch, so the supers have lost history"
                 );
                 EvaluationResult::Abstains(Abstention::NumbersTaken)

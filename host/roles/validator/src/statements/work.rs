@@ -4,7 +4,7 @@
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
-use api::view::{AlertCode, LOST_HISTORY_HINT};
+use api::view::{AlertCode, lost_history_hint};
 use compiler::replay::ReplayPolicies;
 use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::plain;
@@ -256,7 +256,7 @@ impl Work {
     pub(super) fn show_lost_rounds(&mut self) {
         if self.report.problem.is_none() {
             let problem = format!("it has checked round {}, which the supers no longer have", self.report.checked);
-            self.show_problem(problem, false, &format!("the supers' operator must {LOST_HISTORY_HINT}"));
+            self.show_problem(problem, false, &format!("the supers' operator must {}", lost_history_hint()));
         }
     }
 

@@ -4,6 +4,8 @@ use std::io;
 use std::task::Poll;
 use std::time::Duration;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use axum::body::{Body, HttpBody as _};
 use axum::http::request::Parts;
@@ -70,10 +72,11 @@ pub(crate) fn require(operator: Option<OperatorAuth>, right: Right) -> Result<Op
         Some(operator) => return Ok(operator),
         None if right == Right::Own => {
             Problem::new(Code::NoToken, "this node answers reads only with a token, because rest.public is false")
-                .hint(
-                    "a key reads its own nodes and records: send `Authorization: Bearer` with the \
-                 token from `pingward owner token KEY`; operators use their own token",
-                )
+                .hint(hint![
+                    "a key reads its own nodes and records: send `Authorization: Bearer` with the token from ",
+                    ActionKind::NewOwnerToken.in_full(),
+                    "; operators use their own token"
+                ])
                 .with("key_token", true)
         }
         None if right == Right::Read => Problem::new(

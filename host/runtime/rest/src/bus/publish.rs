@@ -1,9 +1,11 @@
 //! Converts what happens on a node to the events that clients see.
 
+use api::action::ActionKind;
 use api::events::{
     ClaimEvent, ClockEvent, EventKind, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent, ShadowEvent,
     SuspectEvent, WarningEvent,
 };
+use api::hint;
 use api::kinds::RecordEventKind;
 use api::text::capture_hint;
 use api::view;
@@ -52,7 +54,8 @@ impl Events {
                     what: kind.name().into(),
                     round: Some(round.0),
                     detail: detail.clone(),
-                    hint,
+                    hint: hint.as_ref().map(ToString::to_string),
+                    hint_parts: hint,
                     version: None,
                     notice_rounds: None,
                     notice_ms: None,
@@ -60,9 +63,18 @@ impl Events {
                 self.publish(EventKind::Policy, now_ms, data);
             }
             ClusterEvent::AskOperator { round, rounds } => {
-                let hint =
-                    "if these nodes are really gone, run `pingward rounds accept`; they get no strikes until then";
-                let data = SuspectEvent { time_ms: now_ms, round: round.0, suspect_rounds: *rounds, hint: hint.into() };
+                let hint = hint![
+                    "if these nodes are really gone, run ",
+                    ActionKind::AcceptRounds,
+                    "; they get no strikes until then"
+                ];
+                let data = SuspectEvent {
+                    time_ms: now_ms,
+                    round: round.0,
+                    suspect_rounds: *rounds,
+                    hint: hint.to_string(),
+                    hint_parts: Some(hint),
+                };
                 self.publish(EventKind::Suspect, now_ms, data);
             }
             ClusterEvent::Leader { term, leader } => {

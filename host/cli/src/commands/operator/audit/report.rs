@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{LOST_HISTORY_COMMAND, PayoutTerms, PayoutView, non_empty};
+use api::action::ActionKind;
+use api::view::{PayoutTerms, PayoutView, non_empty};
 use commands::client::printable;
 use commands::text::{Columns, field, pairs, pluralize, time};
 use kernel::MemberNumber;
@@ -111,7 +112,7 @@ fn reservations(result: &AuditResult) -> Vec<String> {
 
     let missing = |ms: &u64| {
         let is_restored = result.summary.restores.iter().any(|restore| restore.restored_ms >= *ms);
-        let cure = if is_restored { String::new() } else { format!(" (the cure is `{LOST_HISTORY_COMMAND}`)") };
+        let cure = if is_restored { String::new() } else { format!(" (the cure is {})", ActionKind::RestoreGroup) };
         format!("lost rounds, which a validator reported at {}, and any payouts in them{cure}", time(*ms))
     };
     all.extend(result.summary.missing_rounds_ms.iter().map(missing));

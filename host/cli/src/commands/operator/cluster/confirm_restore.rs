@@ -2,7 +2,7 @@
 
 use api::problem::Code;
 use api::request::Reason;
-use api::view::{ChangeAfterBackup, Changed, ChangesAfterBackup, LOST_HISTORY_HINT, RestoreStatus, RestoreView};
+use api::view::{ChangeAfterBackup, Changed, ChangesAfterBackup, RestoreStatus, RestoreView, lost_history_hint};
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
@@ -65,7 +65,7 @@ impl ConfirmRestore {
         let status: RestoreStatus = api.read("/v1/cluster/restore").await?;
         // The super would refuse the confirmation, so no question is asked.
         if let Some(message) = lost_history_text(&status) {
-            return Err(Failure::new(message, LOST_HISTORY_HINT).with_code(Code::RestoreUnconfirmed));
+            return Err(Failure::new(message, lost_history_hint().to_string()).with_code(Code::RestoreUnconfirmed));
         }
 
         // The change log must not say that supers were given up if none was awaited.
@@ -100,7 +100,7 @@ fn lost_history_text(status: &RestoreStatus) -> Option<String> {
 
 fn status_text(status: &RestoreStatus) -> String {
     if let Some(text) = lost_history_text(status) {
-        return sentences(&format!("{text}\n{LOST_HISTORY_HINT}"));
+        return sentences(&format!("{text}\n{}", lost_history_hint()));
     }
     match (hold_text(status, Length::Whole), &status.confirmed) {
         (Some(text), _) => text + "the restore is not confirmed; nothing was changed\n",

@@ -104,7 +104,7 @@ impl Close {
     /// Suggests no name, because the cluster's own answer would prove nothing.
     fn ask_for_last_payout(&self) -> Result<String, Failure> {
         let code = Code::AfterMissing;
-        let missing = Failure::usage(PayoutError::AfterMissing.to_string(), code.row().hint).with_code(code);
+        let missing = Failure::usage(PayoutError::AfterMissing.to_string(), code.hint().to_string()).with_code(code);
         if !self.confirm.is_asking() {
             return Err(missing);
         }

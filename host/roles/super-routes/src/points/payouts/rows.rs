@@ -5,6 +5,8 @@
 
 use std::ops::Range;
 
+use api::action::ActionKind;
+use api::hint;
 use api::problem::{Code, Problem};
 use api::sorting::{SortValue, parse_sort};
 use api::view::{PageLinks, PayoutRowView, PayoutRows, PayoutSum, PayoutView};
@@ -82,7 +84,11 @@ pub async fn rows(
     let address_scope = OwnNodes::of_address_reader(&app, caller).await?;
     if is_csv && address_scope.is_some() {
         let problem = Problem::new(Code::NoToken, "the file has the addresses of all nodes, which are not public");
-        return Err(problem.hint("use an operator's token; `pingward earnings` shows your own payouts"));
+        return Err(problem.hint(hint![
+            "use an operator's token; ",
+            ActionKind::ShowEarnings,
+            " shows your own payouts"
+        ]));
     }
 
     // In a private network, a key token is limited to its own nodes in everything, not only in addresses.

@@ -1,5 +1,6 @@
 //! What an operator should know before closing or returning a payout. All clients show these texts as they are.
 
+use api::action::ActionKind;
 use api::kinds::PayoutWarningCode as Code;
 use api::period::Period;
 use api::view::PayoutWarning;
@@ -13,11 +14,11 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
     let mut warnings = Vec::new();
     if !payout.has_paid() {
         let cause = if payout.below_minimum.members > 0 {
-            " No address has enough points for the minimum and the price."
+            " No address has enough points for the minimum and the price.".into()
         } else if payout.without_address.members > 0 {
-            " Owners set their addresses with `pingward owner payout-address`."
+            format!(" Owners set their addresses with {}.", ActionKind::SetPayoutAddress)
         } else {
-            ""
+            String::new()
         };
         let text = format!("Nobody would be paid, and the name would still be used up.{cause}");
         warnings.push(PayoutWarning::new(Code::Empty, text));

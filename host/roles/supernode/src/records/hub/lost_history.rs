@@ -1,6 +1,7 @@
 //! The signs of [lost history](kernel::supers::restore::hold) in a validator's hello.
 
-use api::view::{LOST_HISTORY_COMMAND, LOST_HISTORY_HINT};
+use api::action::ActionKind;
+use api::view::lost_history_hint;
 use kernel::{ClusterId, Command, NodeId, Reply};
 use wire::records::ValidatorHello;
 
@@ -28,7 +29,10 @@ impl Hub {
         group.read(|state| {
             let cluster = &state.meta.cluster;
             if is_sign || state.missing_rounds().any(|missing| missing.validator == node) {
-                format!("this super belongs to {cluster}, which has lost history; its operator must run `{LOST_HISTORY_COMMAND}`")
+                format!(
+                    "this super belongs to {cluster}, which has lost history; its operator must run {}",
+                    ActionKind::RestoreGroup
+                )
             } else {
                 format!("this super belongs to {cluster}; {JOIN_HINT}")
             }
@@ -49,7 +53,7 @@ impl Hub {
 
         let Ok(Ok(reply)) = group.propose(Command::ValidatorAhead(sign)).await else { return false };
         if reply == (Reply::Changed { count: 1 }) {
-            let hint = LOST_HISTORY_HINT;
+            let hint = lost_history_hint().to_string();
             tracing::error!(validator = %node, hint, "the cluster lacks a sealed batch; records and payouts wait");
         }
         true
