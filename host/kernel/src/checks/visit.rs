@@ -159,6 +159,8 @@ pub struct Conclusion {
     pub is_ipv6_silent: bool,
     /// The earliest of all addresses.
     pub expiry: Option<Expiry>,
+    /// See [`Attempt::is_reached`], for the deciding attempt.
+    pub is_reached: bool,
     /// Whether the last connection of the deciding attempt completed a TLS handshake.
     pub has_handshake: bool,
 }
@@ -202,6 +204,7 @@ impl Visit {
                 conclusion.result = CheckResult { verdict, duration_us: attempt.duration_us };
                 conclusion.address = attempt.address;
                 conclusion.request = request;
+                conclusion.is_reached = attempt.is_reached;
                 conclusion.has_handshake = attempt.has_handshake;
             }
 

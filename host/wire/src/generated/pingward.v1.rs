@@ -4765,6 +4765,9 @@ pub struct CheckServiceAnswer {
     /// The code of the result's reason: up to 1,000 from the component, above that from the super; 0 = none.
     #[prost(uint32, tag = "4")]
     pub reason: u32,
+    /// Whether the service is known to have accepted the connection.
+    #[prost(bool, tag = "5")]
+    pub is_reached: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LastIncidentRequest {}

@@ -134,7 +134,10 @@ fn assess(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
     let detail = format!("{address} checked {target}; {}", CheckView::from(&line).summary());
     let scheme = answer.endpoint.split_once("://").map(|(scheme, _)| scheme);
     let is_http = scheme.and_then(Transport::parse).is_some_and(Transport::is_http);
-    let hint = advice(u16::try_from(answer.reason).ok().and_then(HostReason::from_code), line.outcome, is_http);
+    let hint = match u16::try_from(answer.reason).ok().and_then(HostReason::from_code) {
+        Some(reason) => exchange_advice(reason, answer.is_reached),
+        None => reply_advice(line.outcome, is_http),
+    };
 
     match line.outcome {
         CheckOutcome::Passed => (Finding::ok("service", detail), true),
@@ -148,20 +151,22 @@ fn assess(address: &str, answer: CheckServiceAnswer) -> (Finding, bool) {
     }
 }
 
-/// `reason` is `None` for a verdict of the component.
-const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool) -> &'static str {
-    let Some(reason) = reason else {
-        return match outcome {
-            CheckOutcome::Failed if is_http => {
-                "the super reaches the service, but rejects its reply: repair it, or correct service.path, service.name and service.tls"
-            }
-            CheckOutcome::Failed => "the super reaches the service, but rejects its reply: repair the service",
-            CheckOutcome::Passed | CheckOutcome::Unknown => {
-                "the check cannot judge the reply; tell the operator if that lasts"
-            }
-        };
-    };
+/// The advice for a verdict of the component.
+const fn reply_advice(outcome: CheckOutcome, is_http: bool) -> &'static str {
+    match outcome {
+        CheckOutcome::Failed if is_http => {
+            "the super reaches the service, but rejects its reply: repair it, or correct service.path, service.name and service.tls"
+        }
+        CheckOutcome::Failed => "the super reaches the service, but rejects its reply: repair the service",
+        CheckOutcome::Passed | CheckOutcome::Unknown => {
+            "the check cannot judge the reply; tell the operator if that lasts"
+        }
+    }
+}
 
+/// The advice for a check that the super has ended. Unless the service `is_reached`, a timeout does not tell a firewall
+/// from a service that accepts no more connections.
+const fn exchange_advice(reason: HostReason, is_reached: bool) -> &'static str {
     match reason {
         HostReason::NoService => "write the port of the service under [service], and restart the node",
         HostReason::PortNotAllowed => "move the service, or ask the operator to add the port to checks.allow_ports",
@@ -169,7 +174,13 @@ const fn advice(reason: Option<HostReason>, outcome: CheckOutcome, is_http: bool
         HostReason::Refused => {
             "start the service, let it listen on that address and not only on 127.0.0.1, and check service.port"
         }
-        HostReason::Unreachable | HostReason::Timeout => {
+        HostReason::Timeout if is_reached => {
+            "the port is open, but the service does not answer in time: check whether it hangs or is overloaded, and whether its network is slow"
+        }
+        HostReason::Timeout => {
+            "open or forward that port, and check whether the service hangs or is overloaded; if it has another address, ask the operator to approve it as the endpoint"
+        }
+        HostReason::Unreachable => {
             "open or forward that port; if the service has another address, ask the operator to approve it as the endpoint"
         }
         HostReason::Tls => {
@@ -231,7 +242,8 @@ mod tests {
             duration_us: 0,
         };
         let endpoint = "http://192.0.2.1:80".into();
-        CheckServiceAnswer { mode: mode.name().into(), endpoint, result: Some(write_line(line)), reason: reason.into() }
+        let result = Some(write_line(line));
+        CheckServiceAnswer { mode: mode.name().into(), endpoint, result, reason: reason.into(), is_reached: false }
     }
 
     #[test]
@@ -254,6 +266,17 @@ mod tests {
         let wrong_clock = assess("a:1", CheckServiceAnswer { endpoint: "udp://192.0.2.1:123".into(), ..time_server }).0;
         assert!(wrong_clock.hint.unwrap().ends_with("repair the service"));
         assert!(failed(HostReason::Refused.code(), "").hint.unwrap().starts_with("start the service"));
+    }
+
+    #[test]
+    fn the_advice_for_a_timeout_follows_the_last_step_that_succeeded() {
+        let hint = |is_reached| {
+            let timeout = answer(CheckMode::Enforce, CheckOutcome::Failed, HostReason::Timeout.code(), "");
+            assess("a:1", CheckServiceAnswer { is_reached, ..timeout }).0.text()
+        };
+
+        assert!(hint(true).contains("overloaded") && !hint(true).contains("forward that port"));
+        assert!(hint(false).contains("overloaded") && hint(false).contains("forward that port"));
     }
 
     #[tokio::test]

@@ -343,7 +343,7 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
 async fn try_check(app: &App, node: NodeId, policy: &Admitted, config: &str) -> Result<TrialView, Problem> {
     let seat = app.part.policies.seat().ok_or_else(|| Problem::of(Code::NoLeader))?;
     let tried = app.part.checks.try_candidate(node, &policy.policy, config).await;
-    let TrialResult { url, result, resolved } =
+    let TrialResult { url, result, resolved, .. } =
         tried.ok_or_else(|| Problem::new(Code::UnknownNode, "try_on: this node is not a follower of the cluster"))?;
 
     let this_super = app.part.node;

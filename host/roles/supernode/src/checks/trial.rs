@@ -74,13 +74,13 @@ impl Trials {
             return Ok(pb::CheckServiceAnswer { mode, ..pb::CheckServiceAnswer::default() });
         };
 
-        let TrialResult { url, result, resolved } = self.checker.run_trial(trial, endpoint).await;
+        let TrialResult { url, result, resolved, is_reached } = self.checker.run_trial(trial, endpoint).await;
         let mut line = check_line(self.name.clone(), result, &reasons);
         line.text = text_with_address(&line.text, resolved);
         let line = write_line(line);
         let endpoint = url.unwrap_or_default();
         let reason = result.verdict.reason.into();
-        Ok(pb::CheckServiceAnswer { mode, endpoint, result: Some(line), reason })
+        Ok(pb::CheckServiceAnswer { mode, endpoint, result: Some(line), reason, is_reached })
     }
 }
 
@@ -91,6 +91,8 @@ pub struct TrialResult {
     pub result: CheckResult,
     /// The address that was tried, if the endpoint is a name.
     pub resolved: Option<Ip>,
+    /// Whether the service accepted the connection.
+    pub is_reached: bool,
 }
 
 impl Checker {
@@ -127,11 +129,13 @@ impl Checker {
             Err(verdict) => (None, Err(verdict)),
         };
 
-        let (result, resolved) = result.unwrap_or_else(|verdict| (verdict.into(), None));
-        TrialResult { url, result, resolved }
+        match result {
+            Ok(result) => TrialResult { url, ..result },
+            Err(verdict) => TrialResult { url, result: verdict.into(), resolved: None, is_reached: false },
+        }
     }
 
-    async fn dial(&self, trial: Trial, endpoint: Endpoint) -> Result<(CheckResult, Option<Ip>), Verdict> {
+    async fn dial(&self, trial: Trial, endpoint: Endpoint) -> Result<TrialResult, Verdict> {
         let context = &self.inner.context;
         if context.group.stamp().off_ms.is_some() {
             return Err(HostReason::WrongClock.into());
@@ -154,13 +158,8 @@ struct Trial {
 }
 
 impl Trial {
-    /// The result, and the address that was tried if the endpoint is a name.
-    async fn run(
-        self,
-        prober: Prober,
-        filter: Filter,
-        endpoint: Endpoint,
-    ) -> Result<(CheckResult, Option<Ip>), Verdict> {
+    /// The result lacks its URL.
+    async fn run(self, prober: Prober, filter: Filter, endpoint: Endpoint) -> Result<TrialResult, Verdict> {
         let component = self.component.ok_or(HostReason::NotPrepared)?;
         let preparing = component.clone();
         let filter = with_own_addresses(filter);
@@ -173,9 +172,9 @@ impl Trial {
         let visit = prober.visit(self.transport, &endpoint, Some(&filter), seed, &request, timing).await;
 
         let conclude = move || visit.conclude(|replies| component.grade(replies, &[], || true).verdicts);
-        let Conclusion { result, address, .. } = spawn_blocking(conclude).await.map_err(busy)?;
+        let Conclusion { result, address, is_reached, .. } = spawn_blocking(conclude).await.map_err(busy)?;
         let resolved = address.filter(|_| matches!(endpoint.host, Host::Name(_))).map(|address| address.ip().into());
-        Ok((result, resolved))
+        Ok(TrialResult { url: None, result, resolved, is_reached })
     }
 }
 
