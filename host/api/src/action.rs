@@ -28,6 +28,8 @@ pub enum Machine {
     ThisNode,
     /// That of the member that the hint is about.
     Member,
+    /// The one that has the owner key of that member.
+    Owner,
     /// That of a super.
     Super,
     /// That of a validator.
@@ -46,7 +48,7 @@ pub struct Action {
     /// The values that are known, by name, such as `node` or `slot`.
     pub arguments: BTreeMap<String, String>,
     /// Where to do it: `any` machine that reaches the API, or that of `this_node`, of the `member` that the hint is
-    /// about, of a `super` or of a `validator`. Later releases may add values.
+    /// about, of its `owner` key, of a `super` or of a `validator`. Later releases may add values.
     #[schema(value_type = String)]
     pub machine: Machine,
     /// The name of the node on that machine; null if the hint names none.

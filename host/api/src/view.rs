@@ -12,6 +12,7 @@ mod changes;
 mod checks;
 mod cluster;
 mod decisions;
+mod diagnosis;
 mod differences;
 mod earnings;
 pub mod explanation;
@@ -66,7 +67,7 @@ pub use approvals::{
     ApprovalsView, ApproverView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved,
 };
 pub use builtin_docs::is_earlier_builtin;
-pub use cause::{Cause, CauseKind, LastRound, shares_silence};
+pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode, ReplacedPolicy};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, NodeChecked, RoundChecks, ServiceView,
@@ -76,6 +77,7 @@ pub use decisions::{
     Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,
     SettingsPreview, Warning,
 };
+pub use diagnosis::{Diagnosis, Evidence, shares_silence};
 pub use differences::{COMPONENT_KEY, ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};

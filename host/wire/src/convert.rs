@@ -433,7 +433,7 @@ fn write_status(own: FollowerStatus) -> pb::Own {
     let certificate = own.warning.as_ref().and_then(|warning| warning.certificate.clone());
     let warning = own.warning.and_then(Warning::without_certificate);
 
-    pb::Own {
+    let mut status = pb::Own {
         round: own.status.round.0,
         presence: presence.into(),
         standing: write_standing(own.status.standing).into(),
@@ -450,7 +450,15 @@ fn write_status(own: FollowerStatus) -> pb::Own {
         checks: own.checks.map(checks::write_own),
         state: own.state.map(|own| Box::new(state::write_state(&own))),
         maintenance: own.maintenance.map(|Window { start_ms, end_ms }| pb::MaintenanceWindow { start_ms, end_ms }),
+    };
+
+    // Long texts of many supers can fill a message. The rest is reserved for the field that contains the status.
+    if prost::Message::encoded_len(&status) > crate::codec::MESSAGE_BYTES - 8
+        && let Some(state) = &mut status.state
+    {
+        state.cure.clear();
     }
+    status
 }
 
 const fn read_standing(standing: pb::Standing) -> Option<Standing> {

@@ -264,7 +264,8 @@ async fn a_ban_for_failed_checks_is_explained_with_the_limit_of_that_time() {
     }
     let old = rig.read(&path(1, "")).await;
     assert_eq!((&old["seen"], &old["check_policy"]), (&fresh["seen"], &fresh["check_policy"]));
-    assert_says(&old, &lasting);
+    // The first line has the present cause, and the node may be overdue by now.
+    assert_says(&old, &lasting[1..]);
 }
 
 #[tokio::test]

@@ -13,6 +13,7 @@ mod command_client;
 mod console;
 mod decisions;
 mod description;
+mod diagnosis;
 mod differences;
 mod earlier_levels;
 mod earnings;

@@ -145,6 +145,8 @@ fn a_closed_network_takes_invited_followers_and_the_others_learn_why_not() {
     stranger.wait_for_line("the refusal", |line| line.contains("not_invited"));
     let report = String::from_utf8(run(folder, &["doctor", "--config", "anna/node.toml"]).stdout).unwrap();
     assert!(report.contains("admits only invited nodes"), "{report}");
+    let why = run_err(folder, &["explain", "--config", "anna/node.toml"]).1;
+    assert!(why.contains("admits only invited nodes") && why.contains("pingward join"), "{why}");
 
     let invitation = site.run_ok(&["token", "create", "follower", "--uses", "1"]);
     run_ok(folder, &["join", &invitation, "--dir", "anna", "--no-run"]);

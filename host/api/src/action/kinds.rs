@@ -98,6 +98,20 @@ actions! {
     Sign Any "sign {file} --key {key}" "";
     Transfer Any "transfer" "POST /v1/transfers";
 
+    // The advice for a node's owner, and its options.
+    ClaimAll Member "claim --amount all" "POST /v1/claims";
+    EndMaintenance Member "maintenance end" "";
+    NewOwnerKey Owner "key new owner.key" "";
+    Object Member "object --reason {text}" "POST /v1/objections";
+    ChoosePayoutAddress Member "owner payout-address ADDRESS" "";
+    ShowOwnerKey Owner "key show owner.key" "";
+    VerifyOwner Super "nodes verify {node} --owner {public_key}" "";
+    Component Any "--component {component}" "";
+    InRound Any "--round {round}" "";
+    PolicyConfig Any "--policy-config {config}" "";
+    SecretFile Any "--secret-file {file}" "";
+    Timeout Any "--timeout {duration}" "";
+
     // Policies.
     AcceptPolicy Any "policy accept {slot}" "POST /v1/policies/{slot}/accept";
     ApprovePolicy Any "policy approve |{slot} {policy} --key {file}" "POST /v1/approvals";

@@ -4,15 +4,19 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use kernel::State;
+use kernel::members::Member;
 use kernel::round::blame::Excuse;
+use kernel::round::facts::RoundFacts;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use super::diagnosis::is_catching_up;
 use super::{
     Cause, EntryView, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks,
     MoveView, NodeWarning, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
+use crate::action::Action;
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -114,9 +118,9 @@ impl RoundExcuse {
     }
 
     /// Describes the excuse of the last settled round, of which the state knows more; `None` if there is none.
-    pub fn of_last_round(last: super::LastRound, state: &State) -> Option<Self> {
-        let mut excuse = Self::of(last.facts.excuse?, state);
-        if last.is_catching_up {
+    pub fn of_last_round(member: &Member, facts: RoundFacts, state: &State) -> Option<Self> {
+        let mut excuse = Self::of(facts.excuse?, state);
+        if is_catching_up(member, facts) {
             excuse.reason =
                 "it follows a failure that most services shared, and the service gets time to catch up".into();
         }
@@ -311,9 +315,44 @@ pub struct ThresholdView {
     pub in_ms: u64,
 }
 
+/// The subject of a part of an explanation. Show that of a later release like any other.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Topic {
+    /// The member's present situation.
+    Now,
+    /// What the owner can do. Only a paragraph has this subject.
+    Advice,
+    /// Its latest outages.
+    Outages,
+    /// Its uptime and its forecast.
+    Uptime,
+    /// Its claims and penalties.
+    Claims,
+    /// What the supers saw in the explained round.
+    Seen,
+    /// The checks of its service in that round.
+    Checks,
+    /// What the policies read in that round.
+    Readings,
+    /// What the policies decided in that round.
+    Decided,
+    /// Its points in that round, and its payouts.
+    Pay,
+    /// Its keys.
+    Keys,
+    /// A subject of a later release.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
 /// Sentences about one subject.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Paragraph {
+    /// What it is about. Supers before release 0.16.0 do not send this.
+    #[serde(default)]
+    pub kind: Topic,
     /// The subject.
     pub title: String,
     /// Plain text. It may contain texts of policies and operators.
@@ -335,27 +374,12 @@ pub struct Advice {
     /// The command that does it, to be run in the node's folder; null if there is none. The owner fills in the words in
     /// capitals. That of a listed member needs no folder.
     pub command: Option<String>,
+    /// That command as a value, with the machine on which to run it; null if there is none.
+    pub action: Option<Action>,
     /// The page of the console that has more, such as `#/objections`; null if there is none.
     pub link: Option<String>,
     /// The round whose explanation has more; null if there is none.
     pub round: Option<u64>,
-}
-
-impl Advice {
-    /// The sentence of a [`Paragraph`] that names the command, and where to run it.
-    pub fn command_sentence(&self) -> Option<String> {
-        let command = self.command.as_ref()?;
-        let place = if self.cause == "verify" {
-            "In a super's folder, the operator runs"
-        } else if command.ends_with("--config node.toml") {
-            "In the node's folder on its machine, run"
-        } else if command.contains("--owner-key") || command.contains("owner.key") {
-            "On the machine with the owner key, run"
-        } else {
-            "On any machine, run"
-        };
-        Some(format!("{place} `{command}`."))
-    }
 }
 
 /// What left a member's balance by claims and by penalties.
@@ -372,8 +396,8 @@ pub struct Claims {
 /// Sentences about one subject, in parts.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Section {
-    /// `now`, `outages`, `seen`, `checks`, `readings`, `decided`, `keys`, `uptime` or `claims`.
-    pub kind: Cow<'static, str>,
+    /// What it is about.
+    pub kind: Topic,
     /// The subject, without a time.
     pub title: String,
     /// The time that it is about, ms since 1970; null if there is none.

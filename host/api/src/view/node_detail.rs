@@ -10,9 +10,10 @@ use utoipa::ToSchema;
 
 use super::nodes::{NodeObservation, NodeView, OtherNode, estimated_ms, other_view};
 use super::{
-    Cause, MaintenanceWindow, MemberChecks, ObjectionView, OutageView, RetirementView, ServiceView, non_empty,
-    nonzero_round,
+    Cause, Diagnosis, MaintenanceWindow, MemberChecks, ObjectionView, OutageView, RetirementView, ServiceView,
+    non_empty, nonzero_round,
 };
+use crate::action::Action;
 use crate::kinds::Place;
 
 /// A ban. The member stays banned and out of the queue until it connects again after the ban's last round.
@@ -44,6 +45,8 @@ pub struct NodeDetail {
     pub reason: Option<String>,
     /// What failed, if it is down or a policy has banned it for that; otherwise null.
     pub cause: Option<Cause>,
+    /// The command that tests the cure; null if nothing has failed, or if the owner can only wait.
+    pub action: Option<Action>,
     /// Its outage that lasts; null if there is none.
     pub outage: Option<OutageView>,
     /// Whether `outage` has had more than one failed round, so that it is worth a message.
@@ -127,13 +130,17 @@ impl NodeDetail {
         });
         let endpoint = profile.endpoint().filter(|_| observation.shows_endpoint(member));
 
+        let diagnosis = Diagnosis::of(node, member, observation.into(), state);
+        let outage = member.lasting_outage().map(|it| OutageView::diagnosed(it, &diagnosis, state.meta.settled_ms));
+
         Self {
             node: NodeView::of(node, member, observation, state),
             strikes: Some(hot.strikes),
             ban,
             reason,
-            cause: Cause::of_member(node, member, observation.checks.as_ref(), state),
-            outage: member.lasting_outage().map(|outage| OutageView::of(outage, state.meta.settled_ms)),
+            cause: diagnosis.cause,
+            action: diagnosis.action,
+            outage,
             outage_confirmed: member.confirmed_outage().is_some(),
             decided_by: profile.decided_by.map(|digest| digest.to_string()),
             earliest_return: until_ms,

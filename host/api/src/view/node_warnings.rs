@@ -10,7 +10,7 @@ use kernel::members::warning::{Warning, WarningCause};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{MemberChecks, NodeObservation};
+use super::{MemberChecks, NodeObservation, RefusalView};
 
 /// One problem of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -39,6 +39,7 @@ impl NodeWarning {
                 Some(limit) => {
                     format!("it tries to connect, but is refused at a limit ({limit}), which costs no strikes")
                 }
+                None if refusal.code == RefusalView::READMITTED => refusal.reason.clone(),
                 None => format!("it tries to connect, but the supers refuse it: {}", refusal.reason),
             };
             all.push(Self::new(Self::REFUSED, text));

@@ -16,8 +16,8 @@ use wire::records::NodeInfo;
 use super::explanation::RoundExcuse;
 use super::lists::{ListMembership, labels_of};
 use super::{
-    CheckView, FormerKey, MemberChecks, NodeWarning, PageLinks, ReliabilityColumns, ReportedView, StateView, format_ip,
-    non_empty, nonzero_round,
+    CheckView, Diagnosis, FormerKey, MemberChecks, NodeWarning, PageLinks, ReliabilityColumns, ReportedView, StateView,
+    format_ip, non_empty, nonzero_round,
 };
 use crate::pool::url_of;
 
@@ -202,7 +202,7 @@ impl NodeView {
             node: node.to_string(),
             name: non_empty(&profile.name),
             role: Role::Follower.name().into(),
-            state: StateView::of(node, member, observation.checks.as_ref(), state),
+            state: Diagnosis::of(node, member, observation.into(), state).into(),
             ip: shows_source.then(|| format_ip(&profile.ip)),
             port: shows_source.then_some(profile.port),
             list: ListMembership::of(member),
@@ -226,7 +226,7 @@ impl NodeView {
             former_keys: FormerKey::all_of(member),
             condition: Some(facts.condition.name().into()),
             observation: Some(facts.observation.name().into()),
-            excuse: RoundExcuse::of_last_round(super::LastRound::of(member, facts), state),
+            excuse: RoundExcuse::of_last_round(member, facts, state),
             last_served_ms: last_success_ms(member, state),
             presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
             answered: member.has_answered(),

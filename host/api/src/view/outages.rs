@@ -5,7 +5,7 @@ use kernel::members::outages::{Outage, OutageKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Cause, PageLinks};
+use super::{Cause, Diagnosis, PageLinks};
 use crate::text::format_utc;
 
 /// A time in which a node did not serve, with or without a strike.
@@ -21,6 +21,8 @@ pub struct OutageView {
     pub duration_ms: u64,
     /// What failed at its beginning.
     pub cause: Cause,
+    /// What fails now, if the outage lasts and that is something else; otherwise null.
+    pub present_cause: Option<Cause>,
     /// Whether the supers may have been the cause in each of its rounds.
     pub doubtful: bool,
     /// Whether the owner or an operator had declared maintenance.
@@ -40,10 +42,24 @@ impl OutageView {
             until_ms: outage.until_ms,
             duration_ms: outage.duration_ms(now_ms),
             cause: Cause::of_outage(&outage.cause),
+            present_cause: None,
             doubtful: outage.kind == OutageKind::Doubtful,
             maintenance: outage.kind == OutageKind::Maintenance,
             never_served: outage.has_never_served,
             count: outage.count,
+        }
+    }
+
+    /// Like [`Self::of`], with the present cause from the member's diagnosis.
+    pub fn diagnosed(outage: &Outage, diagnosis: &Diagnosis, now_ms: u64) -> Self {
+        Self { present_cause: diagnosis.changed_cause(outage).cloned(), ..Self::of(outage, now_ms) }
+    }
+
+    /// What failed, as it follows the node's name. It names both causes if they differ.
+    pub fn cause_text(&self) -> String {
+        match &self.present_cause {
+            Some(present) => format!("{}; most recently, it {}", self.cause.text, present.text),
+            None => self.cause.text.clone(),
         }
     }
 
@@ -60,7 +76,7 @@ impl OutageView {
             Some(_) if self.count > 1 => format!("on, {} times and for {length} in all", self.count),
             Some(_) => format!("for {length}"),
         };
-        format!("{time}, it {}{}", self.cause.text, self.note())
+        format!("{time}, it {}{}", self.cause_text(), self.note())
     }
 
     /// What follows the cause.

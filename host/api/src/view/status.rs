@@ -257,10 +257,16 @@ pub struct RefusedNode {
 /// Why a super refuses the connections of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RefusalView {
-    /// The code of the refusal, such as `port_mismatch`, `port_taken`, `full`, `outdated` or `not_invited`.
+    /// The code of the refusal, such as `port_mismatch`, `port_taken`, `full`, `outdated` or `not_invited`. It is
+    /// `readmitted` from the end of an expulsion until the node's next attempt.
     pub code: Cow<'static, str>,
     /// The reason in words.
     pub reason: String,
+}
+
+impl RefusalView {
+    /// The code for a node that is admitted again after an expulsion, and has not tried to connect since.
+    pub const READMITTED: &str = "readmitted";
 }
 
 /// The last backup that a client has reported as stored.

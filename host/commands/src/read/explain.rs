@@ -1,8 +1,10 @@
 //! `pingward explain`: why a node has its standing and points.
 
+mod refusal;
+
 use std::io::IsTerminal as _;
 
-use api::view::explanation::{Advice, Explanation, Paragraph};
+use api::view::explanation::{Advice, Explanation, Paragraph, Topic};
 use clap::Args;
 use futures_util::future::BoxFuture;
 use kernel::base::plain;
@@ -66,7 +68,10 @@ impl Question {
         Box::pin(async move {
             let (api, node) = source.locate(self.node.as_deref()).await?;
             let query = self.round.map(|round| format!("?round={round}")).unwrap_or_default();
-            let explanation = api.get(&format!("/v1/nodes/{node}/explain{query}")).await?;
+            let explanation = match api.get(&format!("/v1/nodes/{node}/explain{query}")).await {
+                Err(failure) if failure.is_refusal() => return Err(refusal::explain(failure, node, source).await),
+                answer => answer?,
+            };
 
             let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
             let typed = source.connection.as_typed();
@@ -75,7 +80,7 @@ impl Question {
             source.output().show(&explanation, |explanation: &Explanation| {
                 let mut explanation = explanation.clone();
                 if self.evidence {
-                    lead_with_pay(&mut explanation.text, explanation.round);
+                    lead_with_pay(&mut explanation.text, explanation.points);
                 }
                 text(&explanation, options, folds)
             })?;
@@ -85,33 +90,22 @@ impl Question {
 }
 
 /// Moves the pay from the end of the evidence to the top. If the node got nothing, its state stays first, as the likely cause.
-fn lead_with_pay(paragraphs: &mut Vec<Paragraph>, round: u64) {
-    let pay = paragraphs.iter_mut().filter(|paragraph| paragraph.evidence).find_map(|paragraph| {
-        let at = paragraph.sentences.iter().position(|sentence| is_pay(sentence))?;
-        Some(paragraph.sentences.split_off(at))
-    });
-
-    if let Some(sentences) = pay {
-        paragraphs.retain(|paragraph| !paragraph.sentences.is_empty());
-        paragraphs.insert(0, Paragraph { title: format!("Pay in round {round}"), sentences, evidence: true });
+fn lead_with_pay(paragraphs: &mut [Paragraph], points: Option<i64>) {
+    if points.is_some_and(|points| points > 0) {
+        paragraphs.sort_by_key(|paragraph| paragraph.kind != Topic::Pay);
     }
-}
-
-fn is_pay(sentence: &str) -> bool {
-    sentence
-        .strip_prefix("The node got ")
-        .is_some_and(|rest| rest.starts_with(|digit: char| matches!(digit, '1'..='9')))
 }
 
 /// The commands in the advice get the `typed` options instead of the `usual` ones, because the super cannot know where the
 /// owner has the config, or by which URL it is reached.
 fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence: bool) -> String {
-    let commands: Vec<String> = explanation.advice.iter().filter_map(Advice::command_sentence).collect();
+    let commands: Vec<&str> = explanation.advice.iter().filter_map(|advice| advice.command.as_deref()).collect();
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
             let line = format!("  {}", renaming::hint(&plain::line(text)));
             // A command must stay on one line, so that it can be copied.
-            if commands.contains(text) { line.replace(usual, typed) + "\n" } else { sentence(&line, 4) }
+            let has_command = commands.iter().any(|command| text.contains(command));
+            if has_command { line.replace(usual, typed) + "\n" } else { sentence(&line, 4) }
         };
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
@@ -165,34 +159,35 @@ mod tests {
 
     #[test]
     fn the_evidence_leads_with_the_pay_if_there_is_any() {
-        for (pay, expected) in [
-            ("The node got 15 points.", "The node got 15 points. It served. It was good."),
-            ("The node got 0 points.", "It served. It was good. The node got 0 points."),
-        ] {
-            let mut paragraphs = vec![
-                Paragraph { title: "Now".into(), sentences: vec!["It served.".into()], evidence: false },
-                Paragraph {
-                    title: "Decided".into(),
-                    sentences: vec!["It was good.".into(), pay.into()],
-                    evidence: true,
-                },
-            ];
-            lead_with_pay(&mut paragraphs, 5);
-
-            let sentences: Vec<String> = paragraphs.into_iter().flat_map(|paragraph| paragraph.sentences).collect();
-            assert_eq!(sentences.join(" "), expected);
+        let (now, decided, pay) = (Topic::Now, Topic::Decided, Topic::Pay);
+        for (points, expected) in [(15, [pay, now, decided]), (0, [now, decided, pay]), (-5, [now, decided, pay])] {
+            let mut paragraphs = [now, decided, pay].map(|kind| Paragraph {
+                kind,
+                title: String::new(),
+                sentences: Vec::new(),
+                evidence: true,
+            });
+            lead_with_pay(&mut paragraphs, Some(points));
+            assert_eq!(paragraphs.map(|paragraph| paragraph.kind), expected);
         }
     }
 
     #[test]
     fn the_past_gives_way_first_and_the_cause_and_its_cure_stay() {
         let paragraph = |words: &str| Paragraph {
+            kind: Topic::Unknown,
             title: String::new(),
             sentences: words.split(' ').map(String::from).collect(),
             evidence: false,
         };
-        let step =
-            |text: &str| Advice { cause: "policy".into(), text: text.into(), command: None, link: None, round: None };
+        let step = |text: &str| Advice {
+            cause: "policy".into(),
+            text: text.into(),
+            command: None,
+            action: None,
+            link: None,
+            round: None,
+        };
         let advice = ["repair", "object"].map(step);
         let mut shown = Vec::from(["failed banned", "repair run object run", "sum outage", "uptime"].map(paragraph));
 

@@ -177,6 +177,7 @@ fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     let is_hidden = |standing: &str| own.state.state.is_some_and(|state| state.hides_standing(standing, has_served));
 
     let mut rows = state::rows(&own.state);
+    rows.extend(own.state.state_cure.as_ref().map(|cure| ("cure", field(cure))));
     rows.extend([
         ("standing", field(&own.standing.clone().filter(|standing| !is_hidden(standing)))),
         ("reason", field(&own.reason)),

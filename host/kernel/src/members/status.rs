@@ -37,6 +37,8 @@ pub struct StateReport {
     pub cause: String,
     /// When the state began, ms since 1970.
     pub since_ms: Option<u64>,
+    /// What the owner can do, in whole sentences; empty if nothing has failed.
+    pub cure: String,
 }
 
 impl FollowerStatus {

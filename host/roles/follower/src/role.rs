@@ -200,7 +200,7 @@ impl FollowerView {
             if self.asked_state.state == Some(state) {
                 return self.asked_state.clone();
             }
-            return StateView { state: Some(state), state_cause: refusal, state_since_ms: None };
+            return StateView { state: Some(state), state_cause: refusal, ..StateView::default() };
         }
 
         if !self.is_attached() {

@@ -20,11 +20,12 @@ mod stored;
 #[cfg(test)]
 mod tests;
 
+use api::action::Action;
 use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
 use api::view::{
-    Cause, CauseKind, FaultView, FormerKey, KeyView, LastRound, ListMembership, MaintenanceWindow, MemberChecks,
+    CauseKind, Diagnosis, Evidence, FaultView, FormerKey, KeyView, ListMembership, MaintenanceWindow, MemberChecks,
     MoveView, NodeObservation, NodeWarning, PolicyReadings, RefusalView, ReliabilityView, RoundSummary, StateView,
     last_success_ms, name_of, non_empty, nonzero_round,
 };
@@ -33,7 +34,6 @@ use kernel::checks::CheckMode;
 use kernel::checks::service::text_with_address;
 use kernel::members::admission::AdmissionError;
 use kernel::members::{Member, QueueState};
-use kernel::policies::PolicyRow;
 use kernel::policies::interface::Slot;
 use kernel::replay::outlook::Outlook;
 use kernel::round::blame::ExcuseKind;
@@ -105,12 +105,7 @@ struct Background {
     in_round: Option<RoundFacts>,
     /// The member's facts in the last settled round.
     latest: RoundFacts,
-    /// See [`LastRound::is_catching_up`].
-    is_catching_up: bool,
-    /// See [`LastRound::shares_silence`].
-    shares_silence: bool,
-    /// What failed in the last settled round, or led to the member's ban. A check that is only observed is no fault.
-    fault: Option<CauseKind>,
+    diagnosis: Diagnosis,
     /// The member's part of the round that led to its standing, if that is warned or worse.
     cause_grounds: Option<Grounds>,
     /// Whether the thresholds are later than the ban policy wants.
@@ -119,10 +114,10 @@ struct Background {
     is_outdated: bool,
     /// Whether a failed check makes the member down. This is always so for a listed member.
     enforces_checks: bool,
-    /// The active check; `None` if there is none, or if checks are off.
-    check: Option<PolicyRow>,
-    /// The time that the supers give a check, ms.
-    check_timeout_ms: u64,
+    /// Whether checks are on, and the network has an active one.
+    has_check: bool,
+    /// The command that tests the member as the supers do.
+    test: Option<Action>,
     has_service: bool,
     /// Whether the member is absent, and a node with its name has joined since.
     has_namesake: bool,
@@ -130,8 +125,6 @@ struct Background {
     was_listed: bool,
     /// Whether the member is banned, and should have connected or answered nevertheless.
     is_missing_despite_ban: bool,
-    /// Set if the member has come back during its ban, so that its last fault is cured.
-    returned: Option<Cause>,
     has_points: bool,
     /// Whether the cluster has made payouts, and the member has no address for them.
     lacks_payout_address: bool,
@@ -144,7 +137,7 @@ impl Background {
         member: &Member,
         stored: &StoredRound,
         latest: RoundFacts,
-        latest_grounds: Option<&Grounds>,
+        diagnosis: Diagnosis,
         outlook: &Outlook,
         state: &State,
     ) -> Self {
@@ -160,17 +153,14 @@ impl Background {
             recent_excuses: stored.recent_excuses.clone(),
             in_round: stored.facts,
             latest,
-            is_catching_up: LastRound::of(member, latest).is_catching_up,
-            shares_silence: api::view::shares_silence(member),
-            fault: fault_of(member, latest, latest_grounds, stored.cause_grounds.as_ref()),
+            diagnosis,
             cause_grounds: stored.cause_grounds.clone(),
             is_delayed_by_guardrail: outlook.held.is_some() && outlook.lasting_hold().is_none(),
             is_outdated: matches!(member.hot.queue_state, QueueState::Outdated | QueueState::OutOutdated),
             is_missing_despite_ban: member.is_missing_despite_ban(&state.meta) && !state.runs_again(member),
-            returned: Cause::of_return(member, state),
             enforces_checks: state.check_mode() == CheckMode::Enforce || member.is_listed(),
-            check: state.running_check().cloned(),
-            check_timeout_ms: state.meta.settings.check_timeout_ms(),
+            has_check: state.running_check().is_some(),
+            test: Diagnosis::test_of(member, state),
             has_service: member.profile.service.is_some(),
             has_namesake: member.hot.queue_state.is_out() && has_later_namesake(member, state),
             // A round whose settlement is deleted has neither facts nor sightings.
@@ -211,7 +201,6 @@ pub fn explain(
     let (expected, now_ms) = cluster.read_state(|state| (expected_rounds(&node, &member, state), state.meta.stamp_ms));
     let with_bans = DailyPresence::of(&store.member_presence_days(member.profile.number, &expected)?, now_ms).total;
     let outage_reader = cluster.read_state(|state| OutageReader::of_member(&node, &member, state));
-    let outages = outages::read(&outage_reader, store)?;
     let claims = claims::read(store, node)?;
     let policies = PolicyAnswers::read(store, &stored)?;
 
@@ -219,10 +208,20 @@ pub fn explain(
         observation.earlier_checks = read_last_failure(cluster, store, &node, round)?;
     }
 
-    let ServiceChecks { explained_checks, latest_checks, latest_grounds, failure } =
+    let ServiceChecks { explained_checks, latest_checks, latest_grounds } =
         ServiceChecks::read(cluster, store, (&node, &member), &stored, latest, settled, shows_addresses)?;
-    let background =
-        cluster.read_state(|state| Background::of(&member, &stored, latest, latest_grounds.as_ref(), outlook, state));
+
+    // The state and the outages must read as in a row, for which nobody reads history.
+    let evidence = Evidence { checks: latest_checks.as_ref(), ..Evidence::from(&observation) };
+    let row = cluster.read_state(|state| Diagnosis::of(&node, &member, evidence, state));
+    let outages = outages::read(&outage_reader, &row, store)?;
+
+    let grounds = if member.hot.standing == Standing::Banned { &stored.cause_grounds } else { &latest_grounds };
+    let background = cluster.read_state(|state| {
+        let diagnosis = Diagnosis::of(&node, &member, Evidence { grounds: grounds.as_ref(), ..evidence }, state);
+        Background::of(&member, &stored, latest, diagnosis, outlook, state)
+    });
+    let diagnosis = &background.diagnosis;
 
     let mut explanation = cluster.read_state(|state| {
         let pool = PoolPlace::of(&node, &member, shows_addresses, state);
@@ -248,7 +247,7 @@ pub fn explain(
             moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
             others: stored.others.map(|others| others_view(&others, shows_others, state)),
             now: Situation {
-                state: StateView::of(&node, &member, latest_checks.as_ref(), state),
+                state: row.into(),
                 warning: observation.warning().map(|warning| warning.text),
                 warnings: NodeWarning::all_of(&member, &observation, state),
                 held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
@@ -267,19 +266,12 @@ pub fn explain(
             outages_7d: outages.last_week,
             claims: claims::view(&claims, (node, &member), state),
             last_incident: stored.incident.map(Into::into),
-            cause: None,
+            cause: diagnosis.cause.clone().or_else(|| diagnosis.failed_check.clone()),
             advice: Vec::new(),
             sections: Vec::new(),
             text: Vec::new(),
         }
     });
-
-    if cluster.read_state(|state| Cause::concerns(&node, &member, state)) {
-        let failed_check = checks::has_failed(&explanation).then_some(CauseKind::FailedCheck);
-        let fault = background.fault.or(failed_check);
-        let cause = fault.map(|fault| Cause::new(fault, failure.as_deref()).fitted_to(LastRound::of(&member, latest)));
-        explanation.cause = background.returned.clone().or(cause);
-    }
 
     explanation.advice = advice::all(&explanation, &background);
     explanation.sections = sentences::sections(&explanation, &background);
@@ -343,8 +335,6 @@ struct ServiceChecks {
     latest_checks: Option<MemberChecks>,
     /// The member's part of the last settled round; `None` if it is missing or would add nothing.
     latest_grounds: Option<Grounds>,
-    /// Why the service failed, preferably by the latest checks.
-    failure: Option<String>,
 }
 
 impl ServiceChecks {
@@ -367,12 +357,7 @@ impl ServiceChecks {
             Some(spot) => Some(spot),
             None => member_checks(cluster, store, settled, latest_grounds.as_ref(), shows_addresses)?,
         };
-
-        // A member that has left the queue is not checked any more. The round that led to its standing has the failure.
-        let cause_checks = member_checks(cluster, store, stored.round, stored.cause_grounds.as_ref(), shows_addresses)?;
-        let by_preference = [&latest_checks, &cause_checks, &explained_checks];
-        let failure = by_preference.into_iter().flatten().find_map(MemberChecks::failure).map(String::from);
-        Ok(Self { explained_checks, latest_checks, latest_grounds, failure })
+        Ok(Self { explained_checks, latest_checks, latest_grounds })
     }
 }
 
@@ -430,25 +415,6 @@ fn delays_misses(latest: RoundFacts) -> bool {
     let Some(excuse) = latest.excuse else { return false };
     latest.observation == Observation::FailedCheck
         || !matches!(excuse.kind, ExcuseKind::SuspectRound | ExcuseKind::Maintenance | ExcuseKind::Leaving)
-}
-
-/// What failed in the last settled round. No super looks at a banned member, so its fault is that of its ban.
-fn fault_of(
-    member: &Member,
-    latest: RoundFacts,
-    latest_grounds: Option<&Grounds>,
-    cause_grounds: Option<&Grounds>,
-) -> Option<CauseKind> {
-    let is_queued = member.hot.queue_state.is_queued();
-    if member.hot.standing == Standing::Banned && !is_queued {
-        return CauseKind::of_miss(cause_grounds?);
-    }
-
-    let fault = CauseKind::of_observation(latest.observation)?;
-    match latest_grounds {
-        Some(grounds) if is_queued && fault != CauseKind::FailedCheck => Some(CauseKind::of_silence(grounds)),
-        Some(_) | None => Some(fault),
-    }
 }
 
 /// A member's part of the last settled round; `None` if it would add nothing to the facts.
@@ -587,7 +553,7 @@ fn situation_of(
         round: settled.0,
         observation: latest.observation.name().into(),
         condition: latest.condition.name().into(),
-        excuse: RoundExcuse::of_last_round(LastRound::of(member, latest), state),
+        excuse: RoundExcuse::of_last_round(member, latest, state),
         last_served_ms: last_success_ms(member, state),
         standing: hot.standing.name().into(),
         strikes: hot.strikes,

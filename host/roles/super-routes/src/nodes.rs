@@ -25,18 +25,21 @@ use api::action::ActionKind;
 use api::hint;
 use api::problem::{Code, Problem};
 use api::text::format_utc;
-use api::view::{Cause, HistoryLinks, MemberChecks, MoveView, NodeDetail, NodeObservation, successor};
+use api::view::{
+    Cause, Diagnosis, Evidence, HistoryLinks, MemberChecks, MoveView, NodeDetail, NodeObservation, successor,
+};
 use axum::extract::State;
 use kernel::State as Cluster;
 use kernel::members::admission::{AdmissionError, KeyStatus};
-use kernel::{Digest, Move, NodeId, RoundId};
+use kernel::settlement::grounds::Grounds;
+use kernel::{Digest, Move, NodeId};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};
 use serde::Serialize;
 use store::{MoveKey, Store, StoreError};
 use supernode::group::Group;
-use supernode::incident::{read_ban_cause, read_cause};
+use supernode::incident::read_cause;
 use utoipa::ToSchema;
 
 use crate::App;
@@ -64,19 +67,32 @@ pub async fn node(
     let observations = Observations::with_readings(&app, caller).await?;
 
     let earlier_checks = read_earlier_checks(&app, node).await?;
-    let read = app.read(freshness, move |state| FoundNode::of(&node, &observations, earlier_checks, state));
-    let ReadResponse { freshness, applied, body: mut found } = read.await?.transpose()?;
+    let ban_grounds = read_ban_grounds(&app, node).await?;
+    let read = app.read(freshness, move |state| describe(&node, &observations, earlier_checks, ban_grounds, state));
+    Ok(Tagged::uncached(read.await?.transpose()?))
+}
 
-    // A banned follower is not checked, so only the record of its ban says what failed. If that record cannot be
-    // read, the detail keeps the cause from the state.
-    if let Some(round) = found.ban_round {
-        let stored = app.history(Freshness::LOCAL, move |store| read_ban_cause(store, &node, round), |cause, _| cause);
-        if let Ok(ReadResponse { body: Some(cause), .. }) = stored.await {
-            found.detail.cause = Some(cause);
+/// A banned follower is neither pinged nor checked, so the record of its ban says best what failed.
+async fn read_ban_grounds(app: &App, node: NodeId) -> Result<Option<Grounds>, Problem> {
+    let round = app.peek(move |state| {
+        let member = state.members.get(&node)?;
+        member.ban(state.meta.settled).map(|_| member.hot.excluded_at)
+    });
+    let Some(round) = round.await? else { return Ok(None) };
+
+    let stored = app.history(
+        Freshness::LOCAL,
+        move |store| store.ban_in(&node, round),
+        |ban, _| ban.and_then(|ban| ban.grounds),
+    );
+    match stored.await {
+        Ok(read) => Ok(read.body),
+        // The state has the cause too, with fewer details.
+        Err(problem) => {
+            tracing::warn!(%node, ?problem, "cannot read the record of a ban");
+            Ok(None)
         }
     }
-
-    Ok(Tagged::uncached(ReadResponse { freshness, applied, body: (found.tag, found.detail) }))
 }
 
 /// The failed checks for which a member waits outside the pool.
@@ -97,35 +113,28 @@ async fn read_earlier_checks(app: &App, node: NodeId) -> Result<Option<MemberChe
     }
 }
 
-/// The part of a node's details that the state has.
-struct FoundNode {
-    detail: NodeDetail,
-    /// Only members have a tag.
-    tag: Option<Digest>,
-    /// The round of the member's ban, if the record of that ban has a better cause than `detail`.
-    ban_round: Option<RoundId>,
-}
+/// A node's details, and its tag if it is a member.
+fn describe(
+    node: &NodeId,
+    observations: &Observations,
+    earlier_checks: Option<MemberChecks>,
+    ban_grounds: Option<Grounds>,
+    state: &Cluster,
+) -> Result<(Option<Digest>, NodeDetail), Problem> {
+    let observation = NodeObservation { earlier_checks, ..observations.with_service(node, state) };
 
-impl FoundNode {
-    fn of(
-        node: &NodeId,
-        observations: &Observations,
-        earlier_checks: Option<MemberChecks>,
-        state: &Cluster,
-    ) -> Result<Self, Problem> {
-        let observation = NodeObservation { earlier_checks, ..observations.with_service(node, state) };
+    let Some(member) = state.members.get(node) else {
+        let other = observations.others(state).remove(node).ok_or_else(|| unknown_node(node, state))?;
+        return Ok((None, NodeDetail::of_other(node, other, &observation, state)));
+    };
 
-        let Some(member) = state.members.get(node) else {
-            let other = observations.others(state).remove(node).ok_or_else(|| unknown_node(node, state))?;
-            let detail = NodeDetail::of_other(node, other, &observation, state);
-            return Ok(Self { detail, tag: None, ban_round: None });
-        };
-
-        let detail = NodeDetail::of(node, member, &observation, state);
-        let is_unchecked = member.ban(state.meta.settled).is_some() && !state.runs_again(member);
-        let ban_round = (is_unchecked && detail.cause.is_some()).then_some(member.hot.excluded_at);
-        Ok(Self { detail, tag: state.member_tag(node), ban_round })
+    let mut detail = NodeDetail::of(node, member, &observation, state);
+    // The ban may have ended since its record was read.
+    if ban_grounds.is_some() && member.ban(state.meta.settled).is_some() {
+        let evidence = Evidence { grounds: ban_grounds.as_ref(), ..Evidence::from(&observation) };
+        detail.cause = Diagnosis::of(node, member, evidence, state).cause;
     }
+    Ok((state.member_tag(node), detail))
 }
 
 /// The error for a key that the cluster does not know.

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::events::EventKind;
-use api::view::{Alert, AlertCode, Cause, MemberChecks};
+use api::view::{Alert, AlertCode, Diagnosis, Evidence, MemberChecks};
 use kernel::NodeId;
 use local::json_file::JsonFile;
 use local::tasks::Tasks;
@@ -108,7 +108,7 @@ fn about_event(members: &mut ReportedMembers, event: &Event, group: &Group, chec
         // Each settlement can move thousands of members, so this reads no history.
         members.after_event(event, state, |node: &NodeId| {
             let checks = MemberChecks::latest(node, checked.as_deref(), state);
-            Cause::of_member(node, state.members.get(node)?, checks.as_ref(), state)
+            Diagnosis::of(node, state.members.get(node)?, Evidence::of_checks(checks.as_ref()), state).cause
         })
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeBounds as _};
 
 use api::period::Period;
-use api::view::{NodeOutage, OutageView, non_empty};
+use api::view::{Diagnosis, Evidence, NodeOutage, OutageView, non_empty};
 use kernel::members::Member;
 use kernel::members::outages::{Outage, OutageRow};
 use kernel::{LogIndex, MemberNumber, Meta, NodeId, RoundId, State};
@@ -204,10 +204,15 @@ fn overlaps(row: &OutageRow, period: Period) -> bool {
 /// Describes an outage, with the present key and name of its member.
 pub fn view(row: &OutageRow, state: &State) -> NodeOutage {
     let node = state.numbers.get(&row.number).unwrap_or(&row.node);
-    let name = state.members.get(node).map_or(&row.name, |member| &member.profile.name);
-    NodeOutage {
-        node: node.to_string(),
-        name: non_empty(name),
-        outage: OutageView::of(&row.outage, state.meta.settled_ms),
-    }
+    let member = state.members.get(node);
+    let name = member.map_or(&row.name, |member| &member.profile.name);
+
+    let now_ms = state.meta.settled_ms;
+    let outage = match member.filter(|_| row.outage.until_ms.is_none()) {
+        Some(member) => {
+            OutageView::diagnosed(&row.outage, &Diagnosis::of(node, member, Evidence::default(), state), now_ms)
+        }
+        None => OutageView::of(&row.outage, now_ms),
+    };
+    NodeOutage { node: node.to_string(), name: non_empty(name), outage }
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use api::view::{self, Alert, AlertCode, RefusalView, RefusedNode};
 use kernel::base::format::pluralize;
-use kernel::base::limits::FULL_RETRY_ROUNDS;
+use kernel::base::limits::{FULL_RETRY_ROUNDS, REFUSED_WAIT_MS};
+use kernel::members::admission::AdmissionError;
 use kernel::members::{HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
@@ -92,8 +93,18 @@ impl Refusals {
     }
 
     fn is_recent(&self, state: &State) -> bool {
-        let rounds = (2 * FULL_RETRY_ROUNDS).max(RETRY_MS / state.meta.settings.interval_ms.max(1));
+        let wait_ms = if self.is_expulsion() { REFUSED_WAIT_MS + RETRY_MS } else { RETRY_MS };
+        let rounds = (2 * FULL_RETRY_ROUNDS).max(wait_ms / state.meta.settings.interval_ms.max(1));
         state.meta.settled.since(self.latest) <= rounds
+    }
+
+    const fn is_expulsion(&self) -> bool {
+        matches!(self.rejection, HelloRejection::NotAdmitted(AdmissionError::Expelled))
+    }
+
+    /// Whether an admin has taken the expulsion back. The node learns that only at its next attempt.
+    fn is_readmitted(&self, node: &NodeId, state: &State) -> bool {
+        self.is_expulsion() && state.check_key(node) != Err(AdmissionError::Expelled)
     }
 
     /// Whether the operator has dropped the rule.
@@ -204,9 +215,16 @@ impl RefusedMembers {
 
     /// Why a member is kept out.
     pub fn refusal(&self, node: &NodeId, state: &State) -> Option<Refusal> {
-        let rejection = self.rejection(node, state)?;
-        let RefusalView { code, reason } = view_of(&rejection);
-        let limit = if let HelloRejection::Full { what, .. } = rejection { Some(what) } else { None };
+        let has_answered = state.members.get(node)?.has_answered();
+        let lists = self.0.read();
+        let refusals = lists.members.get(node).filter(|_| !has_answered)?;
+        if refusals.is_readmitted(node, state) {
+            let reason = "it is admitted again after an expulsion, and has not tried to connect since".into();
+            return Some(Refusal { code: RefusalView::READMITTED.into(), reason, limit: None });
+        }
+
+        let RefusalView { code, reason } = view_of(&refusals.rejection);
+        let limit = if let HelloRejection::Full { what, .. } = &refusals.rejection { Some(what.clone()) } else { None };
         Some(Refusal { code: code.into(), reason, limit })
     }
 
@@ -216,17 +234,12 @@ impl RefusedMembers {
         nodes.into_iter().filter_map(|node| Some((node, self.refusal(&node, state)?))).take(room).collect()
     }
 
-    fn rejection(&self, node: &NodeId, state: &State) -> Option<HelloRejection> {
-        let has_answered = state.members.get(node)?.has_answered();
-        self.0.read().members.get(node).filter(|_| !has_answered).map(|refusals| refusals.rejection.clone())
-    }
-
     /// `None` if no node is refused.
     pub fn view(&self, state: &State) -> Option<view::Refusals> {
         let lists = self.0.read();
         let members =
             lists.members.iter().filter(|(node, _)| !state.members.get(node).is_some_and(Member::has_answered));
-        let all = members.chain(&lists.strangers);
+        let all = members.chain(&lists.strangers).filter(|(node, refusals)| !refusals.is_readmitted(node, state));
         let view = |(node, refusals): (&NodeId, &Refusals)| RefusedNode {
             node: node.to_string(),
             name: refusals.name.clone(),
@@ -275,6 +288,28 @@ mod tests {
         assert_eq!(rounds_until_over(|_| None), Some(NOTICE_ROUNDS));
         assert_eq!(rounds_until_over(|round| (round <= 40).then_some(500)), Some(40 + NOTICE_ROUNDS), "it is lifted");
         assert_eq!(rounds_until_over(|round| Some(round + 100)), Some(99 + 2 * NOTICE_ROUNDS), "new bans keep coming");
+    }
+
+    #[test]
+    fn a_readmitted_member_is_not_called_refused_and_is_expected_until_its_next_attempt() {
+        let node = NodeId([2; 32]);
+        let mut state = State::default();
+        let create = testing::create(testing::creation(NodeId([1; 32]), Settings::default(), 0));
+        let join = Command::Join(testing::join(node, "a", 0));
+        for (index, command) in (1..).zip([create, testing::raise_level(kernel::FeatureLevel::NEWEST, 0), join]) {
+            state.apply(LogIndex(index), &command).reply.unwrap();
+        }
+
+        // The state admits the key, so this refusal is from before its new admission.
+        let refused = RefusedMembers::default();
+        refused.insert(node, "a", &HelloRejection::NotAdmitted(AdmissionError::Expelled), &state);
+        assert!(refused.view(&state).is_none());
+
+        for (wait_ms, code) in [(REFUSED_WAIT_MS, Some(RefusalView::READMITTED)), (2 * REFUSED_WAIT_MS, None)] {
+            state.meta.settled = RoundId(wait_ms / state.meta.settings.interval_ms);
+            refused.update(&state);
+            assert_eq!(refused.refusal(&node, &state).map(|refusal| refusal.code).as_deref(), code);
+        }
     }
 
     #[test]

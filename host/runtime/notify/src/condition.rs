@@ -269,9 +269,8 @@ impl Condition {
         let mut causes = self.warning_causes.iter().filter(|cause| *cause != WarningCause::NoPoints.name());
         let has_new_cause = causes.any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
-        let (Some(text), Some(earlier)) = (&self.warning, &before.warning) else { return true };
-        if self.warning_causes.is_empty() {
-            return has_new_words(text, earlier);
+        if before.warning.is_none() {
+            return true;
         }
         has_new_cause && !before.warning_causes.is_empty() || has_new_reason || self.has_new_certificate(before)
     }
@@ -285,12 +284,6 @@ fn has_certificate(causes: &[Cow<'static, str>]) -> bool {
 fn is_only_certificate(causes: &[Cow<'static, str>]) -> bool {
     let minor = [WarningCause::Certificate, WarningCause::NoPoints].map(WarningCause::name);
     has_certificate(causes) && causes.iter().all(|cause| minor.contains(&cause.as_ref()))
-}
-
-/// Compares warnings of supers that send no causes. Units are short words, and a noun begins as its plural does.
-fn has_new_words(warning: &str, before: &str) -> bool {
-    let mut stems = warning.split(|c: char| !c.is_ascii_alphabetic()).filter_map(|word| word.get(..4));
-    stems.any(|stem| !before.contains(stem))
 }
 
 #[cfg(test)]
@@ -314,8 +307,6 @@ mod tests {
         assert!(warned("banned in about 500 ms; update the node", &["ban", "outdated"]).has_new_warning(&first));
         assert!(!first.has_new_warning(&warned("stored by an older release", &[])));
 
-        let of_older_super = |text: &str| warned(text, &[]).has_new_warning(&warned("banned in about 1 min", &[]));
-        assert!(of_older_super("update the node") && !of_older_super("banned in about 50 s"));
         assert!(!warned("no points", &["no_points"]).has_new_warning(&Condition::default()));
 
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };

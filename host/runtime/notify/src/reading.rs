@@ -2,7 +2,7 @@
 //! follower from its own view.
 
 use api::pool::url_of;
-use api::view::{Cause, CauseKind, ListMembership, NodeDetail, NodeState, OutageView, name_of};
+use api::view::{Cause, CauseKind, Diagnosis, Evidence, ListMembership, NodeDetail, NodeState, OutageView, name_of};
 use kernel::members::Member;
 use kernel::members::facts::LATELY_MS;
 use kernel::members::outages::OutageCause;
@@ -59,16 +59,17 @@ impl Reading {
         let now_ms = cluster.meta.settled_ms;
         let outage = member.lasting_outage();
         let is_old = outage.is_some_and(|outage| outage.duration_ms(now_ms) > LATELY_MS);
+        let diagnosis = Diagnosis::of(node, member, Evidence::default(), cluster);
 
         let reading = Self {
             key: Key(*node),
             name: name_of(cluster, node),
             list: ListMembership::of(member),
             url: url_of(member, cluster),
-            state: Some(NodeState::of(node, member, cluster)),
+            state: Some(diagnosis.state),
             until_ms: (member.hot.until > cluster.meta.settled).then(|| cluster.round_end_ms(member.hot.until)),
             is_warned: member.hot.standing == Standing::Warned,
-            outage: outage.map(|outage| OutageView::of(outage, now_ms)),
+            outage: outage.map(|outage| OutageView::diagnosed(outage, &diagnosis, now_ms)),
             is_confirmed: member.confirmed_outage().is_some(),
             timed_reason: match outage.map(|outage| &outage.cause) {
                 Some(OutageCause::FailedCheck { timed_reason, .. }) => *timed_reason,
@@ -79,7 +80,7 @@ impl Reading {
         };
 
         let is_missing = member.hot.standing == Standing::Banned && member.is_missing_despite_ban(&cluster.meta);
-        reading.refined(Cause::of_member(node, member, None, cluster), is_missing)
+        reading.refined(diagnosis.cause, is_missing)
     }
 
     /// Reads an answer of `GET /v1/nodes/{node}`.
@@ -107,18 +108,19 @@ impl Reading {
     /// Leaves out the outages that are no failures, and takes the cure that fits the last round.
     pub(crate) fn refined(mut self, last_cause: Option<Cause>, is_missing_despite_ban: bool) -> Self {
         // For its owner the failure is over, like that of a listed member that passes during its ban.
-        if last_cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::RunsAgain.name()) {
+        if last_cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::RunsAgain) {
             return Self { outage: None, is_confirmed: false, ended_ms: None, ..self };
         }
 
         let Some(outage) = &mut self.outage else { return self };
         if outage.maintenance || self.state == Some(NodeState::Maintenance) {
             self.is_confirmed = false;
-        } else if outage.cause.kind == CauseKind::Banned.name() {
+        } else if outage.cause.kind == CauseKind::Banned {
             // A ban has its own notification. It is news only that the node does not serve afterwards.
             let has_failed_since = self.state == Some(NodeState::Down) && last_cause.is_some();
             self.is_confirmed &= is_missing_despite_ban || has_failed_since;
             outage.cause = last_cause.unwrap_or_else(|| Cause::new(CauseKind::NoConnection, None));
+            outage.present_cause = None;
         } else if let Some(cause) = last_cause.filter(|cause| cause.kind == outage.cause.kind) {
             outage.cause.cure = cause.cure;
         }

@@ -18,6 +18,7 @@ pub fn read_state(state: pb::OwnState) -> Result<StateReport, Malformed> {
         word: Printable.check(state.word, WORD_BYTES, "a state that is too long or not printable")?,
         cause: Plain.check(state.cause, CAUSE_BYTES, "a cause that is too long or not printable")?,
         since_ms: state.since_ms,
+        cure: Plain.check(state.cure, CAUSE_BYTES, "a cure that is too long or not printable")?,
     })
 }
 
@@ -26,6 +27,7 @@ pub fn write_state(state: &StateReport) -> pb::OwnState {
         word: state.word.clone(),
         cause: Plain.sanitize(&state.cause, CAUSE_BYTES),
         since_ms: state.since_ms,
+        cure: Plain.sanitize(&state.cure, CAUSE_BYTES),
     }
 }
 

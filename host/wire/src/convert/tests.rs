@@ -172,6 +172,7 @@ fn a_status() -> impl Strategy<Value = FollowerStatus> {
                     word: "down".into(),
                     cause: "c".repeat(256),
                     since_ms: until_ms,
+                    cure: "d".repeat(256),
                 })
             }),
             maintenance: until.zip(until_ms).map(|(start_ms, end_ms)| Window { start_ms, end_ms }),

@@ -523,6 +523,9 @@ pub struct OwnState {
     /// When the state began, ms since 1970.
     #[prost(uint64, optional, tag = "3")]
     pub since_ms: ::core::option::Option<u64>,
+    /// What the owner can do, in whole sentences; at most 256 bytes, and may be empty.
+    #[prost(string, tag = "4")]
+    pub cure: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MaintenanceWindow {

@@ -198,6 +198,17 @@ impl Lab {
         self.running[&self.site(role).name].signal(signal);
     }
 
+    pub fn signal_node(&self, name: &str, signal: Signal) {
+        self.running[name].signal(signal);
+    }
+
+    /// Drops the packets of one follower.
+    pub fn cut_off(&self, name: &str) {
+        let config = self.follower(name).config();
+        let port = config.lines().find_map(|line| line.strip_prefix("connect_port = ")).unwrap();
+        shell(Path::new(FOLDER), &format!("ip rule add iif lo ipproto tcp sport {port} blackhole"));
+    }
+
     pub fn fill_disk(&self, role: Role) {
         shell(&self.site(role).folder, "! cat /dev/zero >data/filler 2>/dev/null");
     }

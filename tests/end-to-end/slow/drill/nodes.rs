@@ -7,13 +7,14 @@ use std::io::{BufRead as _, BufReader};
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, ensure};
-use api::view::NodeDetail;
 use api::view::explanation::Explanation;
+use api::view::{CauseKind, NodeDetail};
 use cluster::kit::{
     Site, get, in_own_network, member_key, request, run, send_request, try_get, wait_for_rounds, wait_for_standing,
     wait_until_paid,
 };
 use cluster::supers::FAKETIME;
+use rustix::process::Signal;
 
 use super::causes::list_mirrors;
 use super::eventually;
@@ -146,6 +147,45 @@ fn every_super_tells_each_owner_why_the_node_gets_nothing() {
         for cause in CAUSES.iter().filter(|cause| cause.node != "f-3") {
             eventually(|| is_cured(&lab, cause.node));
         }
+    });
+}
+
+/// The supers see the same for all three causes: first no answer, and later no connection.
+#[test]
+fn the_advice_for_a_silence_fits_its_process_its_network_and_its_load() {
+    in_own_network(NETWORK, || {
+        let mut lab = Lab::start();
+        for name in ["frozen", "cut-off", "starved"] {
+            lab.add_follower(name, None);
+            wait_until_paid(&lab.site(Witness).api, name);
+        }
+
+        lab.signal_node("frozen", Signal::STOP);
+        assert_advice(&lab, "frozen", "banned", &["hangs", "process"], || ());
+
+        lab.cut_off("cut-off");
+        assert_advice(&lab, "cut-off", "banned", &["network"], || ());
+
+        // It gets the processor only for moments, so it may answer too often for a ban.
+        assert_advice(&lab, "starved", "warned", &["load"], || {
+            lab.signal_node("starved", Signal::CONT);
+            lab.signal_node("starved", Signal::STOP);
+        });
+    });
+}
+
+/// Until a node has a standing or is banned, its first advice must have one of the words whenever it is surely down.
+/// `disturb` runs before each question.
+fn assert_advice(lab: &Lab, name: &str, standing: &str, words: &[&str], disturb: impl Fn()) {
+    eventually(|| {
+        disturb();
+        let Explanation { now, cause, advice, .. } = explain(lab.site(Witness), name)?;
+        let cause = cause.context("no cause")?;
+        ensure!(now.condition != "doubtful" && cause.kind != CauseKind::RunsAgain, "{name} is not surely down");
+
+        assert!(words.iter().any(|word| advice[0].text.contains(word)), "{name} {}: {advice:?}", cause.text);
+        ensure!(now.standing == standing || now.standing == "banned", "{name} is {}", now.standing);
+        Ok(())
     });
 }
 

@@ -354,7 +354,7 @@ round  name  key       until                 active  by      policy    reason
     #[test]
     fn a_cure_names_its_nodes_and_a_ban_that_is_over_is_not_active() {
         let ban = |name: &str, cure: &str, active: bool| {
-            let cause = view::Cause { kind: "silent".into(), text: "was silent".into(), cure: cure.into() };
+            let cause = view::Cause { kind: view::CauseKind::Silent, text: "was silent".into(), cure: cure.into() };
             let began = MoveView { name: Some(name.into()), cause: Some(cause), ..MoveView::default() };
             BanView { began, active, over: active.then_some(true) }
         };

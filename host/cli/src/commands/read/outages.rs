@@ -66,7 +66,7 @@ fn outages_text(answer: &OutageList) -> String {
             Some(_) if outage.count > 1 => format!("{length} in {} outages", outage.count),
             Some(_) => length,
         };
-        let cause = format!("{}{}", outage.cause.text, outage.note());
+        let cause = format!("{}{}", outage.cause_text(), outage.note());
         columns.row([name_or_key(name.as_ref(), node), time(outage.from_ms), length, cause]);
     }
     columns.text("no outages")

@@ -164,7 +164,7 @@ pub fn node_text(detail: &NodeDetail, uptime: Option<UptimeShare>) -> String {
     }
 
     rows.extend([
-        ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()))),
+        ("cure", field(&detail.cause.as_ref().map(|cause| cause.cure.clone()).or(node.state.state_cure.clone()))),
         ("excuse", field(&excuse)),
         ("standing", standing_text(node)),
         ("reason", field(&detail.reason)),

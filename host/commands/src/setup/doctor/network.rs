@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::directory::Directory;
 use api::problem::Code;
-use api::view::{Alert, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, Status};
+use api::view::{Alert, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, StateView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -239,25 +239,24 @@ fn earlier_failures(policies: &PoliciesView, alerts: &[Alert]) -> Vec<Finding> {
     findings
 }
 
-/// Reports why a running follower earns nothing, or what threatens its pay.
+/// Reports the supers' diagnosis of a running follower, and what threatens its pay.
 fn assess_member(own: &OwnStatus) -> Option<Finding> {
-    const HINT: &str = "`pingward explain` has the details";
-    let standing = own.standing.as_deref().and_then(Standing::parse);
-    match (standing.filter(|standing| !standing.is_paid()), &own.reason) {
-        (Some(standing), Some(reason)) => Some(Finding::problem("member", format!("it is {standing}: {reason}"), HINT)),
-        (Some(standing), None) => Some(Finding::problem("member", format!("it is {standing}"), HINT)),
-        (None, _) => {
-            let lacks_traffic = own.state.state == Some(NodeState::NoTraffic);
-            let cause = own
-                .state
-                .state_cause
-                .as_ref()
-                .filter(|_| lacks_traffic)
-                .map(|cause| format!("it gets no traffic: it {cause}"));
-            let all: Vec<String> = cause.into_iter().chain(own.warning.clone()).collect();
-            (!all.is_empty()).then(|| Finding::warning("member", all.join("; "), HINT))
-        }
+    const DETAILS: &str = "`pingward explain` has the details";
+    let StateView { state, state_cause, state_cure, .. } = &own.state;
+    let hint = state_cure.as_ref().map_or_else(|| DETAILS.to_owned(), |cure| format!("{cure} {DETAILS}"));
+
+    if let Some(standing) = own.standing.as_deref().and_then(Standing::parse).filter(|standing| !standing.is_paid()) {
+        let reason = own.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
+        return Some(Finding::problem("member", format!("it is {standing}{reason}"), hint));
     }
+
+    let cause = state_cause.as_ref().and_then(|cause| match state {
+        Some(NodeState::NoTraffic) => Some(format!("it gets no traffic: it {cause}")),
+        Some(state @ (NodeState::Down | NodeState::Doubtful)) => Some(format!("it is {state}: it {cause}")),
+        _ => None,
+    });
+    let all: Vec<String> = cause.into_iter().chain(own.warning.clone()).collect();
+    (!all.is_empty()).then(|| Finding::warning("member", all.join("; "), hint))
 }
 
 async fn current_supers(api: &ApiClient) -> Option<Vec<PeerAddress>> {

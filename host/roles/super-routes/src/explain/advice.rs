@@ -2,16 +2,17 @@
 //!
 //! Invariants: every standing but `good` has advice, and no advice names a request that the cluster would refuse.
 
+use api::action::{Action, ActionKind, Machine};
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use api::view::{Cause, CauseKind, LastRound, NodeWarning};
+use api::view::{Cause, CauseKind, NodeWarning};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::round::facts::{Condition, Observation};
 use kernel::round::{Presence, fact};
 
 use super::sentences::{enumerate, label};
-use super::{Background, checks, listed};
+use super::{Background, listed};
 
 /// Number of other bans that are named.
 const NAMED_BANS: usize = 5;
@@ -22,36 +23,37 @@ const OUT_OF_TURN: &str = "The node sends pings or pongs that no super has asked
 const UNCHECKED_DURING_BAN: &str = "Repair the node's service, unless you have. No round checks a banned follower, so this \
     explanation cannot show the repair. It is done once the following command shows a passed check.";
 
-/// One piece of advice. `command` is what follows the name of the program.
-pub(super) fn step(cause: &'static str, text: impl Into<String>, command: Option<String>) -> Advice {
-    let command = command.map(|command| format!("pingward {command}"));
-    Advice { cause: cause.into(), text: text.into(), command, link: None, round: None }
+/// One piece of advice.
+pub(super) fn step(cause: &'static str, text: impl Into<String>, action: Option<Action>) -> Advice {
+    let command = action.as_ref().and_then(|action| action.command.clone());
+    Advice { cause: cause.into(), text: text.into(), command, action, link: None, round: None }
 }
 
 /// A command for the folder of a follower.
-fn in_folder(command: &str) -> Option<String> {
-    Some(format!("{command} --config node.toml"))
+fn in_folder(action: impl Into<Action>) -> Option<Action> {
+    Some(action.into().with(ActionKind::Config.of(["node.toml"])).on(Machine::Member))
 }
 
 /// A command that asks a super. The owner of a listed member has no config that names one.
-fn asking(command: &str, explanation: &Explanation) -> Option<String> {
-    if explanation.now.list.is_some() { Some(format!("{command} --api URL")) } else { in_folder(command) }
+fn asking(action: Action, explanation: &Explanation) -> Option<Action> {
+    if explanation.now.list.is_some() { Some(action.with(ActionKind::Api)) } else { in_folder(action) }
 }
 
 /// A command that a follower's own key signs. Nobody has the key of a listed member, so its owner key signs.
-fn signed(command: &str, explanation: &Explanation) -> Option<String> {
+fn signed(kind: ActionKind, explanation: &Explanation) -> Option<Action> {
     if explanation.now.list.is_none() {
-        return in_folder(command);
+        return in_folder(kind);
     }
-    asking(&format!("{command} --owner-key FILE --node {}", label(None, &explanation.node)), explanation)
+    let node = ActionKind::ForNode.of([label(None, &explanation.node)]);
+    asking(Action::from(kind).with(ActionKind::OwnerKey).with(node).on(Machine::Owner), explanation)
 }
 
 /// A command about the node's points, which the node's own key cannot sign once it has an owner key.
-fn signed_by_owner(command: &str, explanation: &Explanation) -> Option<String> {
+fn signed_by_owner(kind: ActionKind, explanation: &Explanation) -> Option<Action> {
     if explanation.now.list.is_none() && explanation.now.owner.is_some() {
-        return in_folder(&format!("{command} --owner-key FILE"));
+        return in_folder(Action::from(kind).with(ActionKind::OwnerKey));
     }
-    signed(command, explanation)
+    signed(kind, explanation)
 }
 
 fn linked(advice: Advice, page: &str) -> Advice {
@@ -69,7 +71,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         all.push(step("retired", "Disable the node's service, and keep its key. A new node needs a new key.", None));
     } else if now.expelled.is_some() {
         let text = "Stop the node, unless an admin admits its key again, and claim its points.";
-        let claim = signed_by_owner("claim --amount all", explanation);
+        let claim = signed_by_owner(ActionKind::ClaimAll, explanation);
         all.push(step("expelled", text, claim.filter(|_| background.has_points)));
     } else {
         all.extend(for_follower(explanation, background));
@@ -84,7 +86,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         } else {
             "This network makes payouts, and the node has no address for them. Payouts leave its points out."
         };
-        all.push(step("payout_address", text, signed_by_owner("owner payout-address ADDRESS", explanation)));
+        all.push(step("payout_address", text, signed_by_owner(ActionKind::ChoosePayoutAddress, explanation)));
     }
 
     all
@@ -96,33 +98,30 @@ fn for_follower(explanation: &Explanation, background: &Background) -> Vec<Advic
 
     let is_in_maintenance = background.latest.condition == Condition::Maintenance;
     if !is_in_maintenance {
-        let repair_service = repair(CauseKind::FailedCheck, background);
-        let is_advised_already = all.iter().any(|advice| advice.cause == repair_service.cause);
-        if checks::has_failed(explanation) && !is_advised_already {
-            all.push(repair_service);
-        }
-        all.extend(partial_failure(explanation, in_folder("doctor")));
+        let is_advised_already = all.iter().any(|advice| advice.cause == CauseKind::FailedCheck.name());
+        all.extend(failed_check(background).filter(|_| !is_advised_already).map(|cause| repair(cause, background)));
+        all.extend(partial_failure(explanation, background));
     }
 
-    all.extend(without_result(explanation, in_folder("doctor")));
+    all.extend(without_result(explanation, background));
     all.extend(way_back(explanation, background));
 
-    let advises_to_run = all.iter().any(|advice| advice.command == in_folder("run"));
+    let advises_to_run = all.iter().flat_map(|advice| &advice.action).any(|action| action.kind == ActionKind::Run);
     if advises_to_run {
         all.push(if_running(background));
     }
     all
 }
 
-/// The advice for a service that is outside the pool because it fails only some of its checks. `test` is the command
-/// that tries the service.
-pub(super) fn partial_failure(explanation: &Explanation, test: Option<String>) -> Option<Advice> {
+/// The advice for a service that is outside the pool because it fails only some of its checks.
+pub(super) fn partial_failure(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let now = &explanation.now;
     let has_failure = now.warnings.iter().any(|warning| warning.cause == NodeWarning::LAST_FAILURE);
-    if !has_failure || checks::has_failed(explanation) {
+    if !has_failure || failed_check(background).is_some() {
         return None;
     }
 
+    let test = background.test.clone();
     Some(match now.pool_return_round {
         Some(round) => {
             let text = format!(
@@ -145,7 +144,7 @@ fn if_running(background: &Background) -> Advice {
                     and restart it. The points stay with the old key.";
         return step("left", text, None);
     }
-    step("left", "If it runs already, find out what keeps it from the supers.", in_folder("doctor"))
+    step("left", "If it runs already, find out what keeps it from the supers.", in_folder(ActionKind::Doctor))
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
@@ -159,42 +158,34 @@ fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advic
     // "At cause" means in the round that led to the present standing.
     let cause_grounds = background.cause_grounds.as_ref();
     let was_up_at_cause = cause_grounds.is_some_and(|grounds| grounds.presence == Presence::Up);
-    let earlier_fault = if has_served { None } else { cause_grounds.and_then(CauseKind::of_miss) };
 
     let facts_at_cause = cause_grounds.filter(|_| is_bad).map_or(0, |grounds| grounds.facts);
     let is_out_of_turn = (background.facts | facts_at_cause) & fact::OUT_OF_TURN != 0;
 
     if background.is_outdated {
         let text = "The cluster does not accept the node's protocol version. Update it.";
-        return Some(step("outdated", text, in_folder("doctor")));
+        return Some(step("outdated", text, in_folder(ActionKind::Doctor)));
     }
     if let Some(decision) = operators_decision(explanation) {
         return Some(decision);
     }
 
-    // `refused` names a limit that the cluster has reached. `refusal` is set for any reason.
-    if now.refused.is_some() {
-        let text = "Keep the node running, and ask the operator to raise the limit or to add a super.";
-        return Some(step("refused", text, None));
-    }
+    let diagnosis = &background.diagnosis;
     if now.refusal.is_some() {
-        let text = "The node runs, but the supers refuse it. Its log says what you or the operator must change.";
-        return Some(step("refused", text, in_folder("doctor")));
-    }
-    if background.returned.is_some() {
-        return None;
+        return Some(step("refused", diagnosis.cure.clone()?, diagnosis.action.clone()));
     }
 
-    Some(match background.fault.or(earlier_fault) {
-        Some(fault) if background.latest.condition == Condition::Maintenance => {
-            end_maintenance(repair(fault, background).text, explanation)
+    Some(match &diagnosis.cause {
+        Some(cause) if cause.kind == CauseKind::RunsAgain => return None,
+        Some(cause) if background.latest.condition == Condition::Maintenance => {
+            end_maintenance(cause.cure.clone(), explanation)
         }
         _ if now.out && standing != Standing::Banned => step(
             "left",
             "The node earns nothing until it connects again. Run it, unless it runs already.",
-            in_folder("run"),
+            in_folder(ActionKind::Run),
         ),
-        Some(fault) => repair(fault, background),
+        Some(cause) => repair(cause, background),
         None if is_out_of_turn => step("out_of_turn", OUT_OF_TURN, None),
         None if was_up_at_cause && incident.is_some_and(|incident| !incident.by_operator) => {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
@@ -204,7 +195,11 @@ fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advic
         None if has_served => {
             step("recovering", "The node is up again. Keep it running until its standing is good.", None)
         }
-        None => step("recovering", "Keep the node running, and check that it reaches the supers.", in_folder("doctor")),
+        None => step(
+            "recovering",
+            "Keep the node running, and check that it reaches the supers.",
+            in_folder(ActionKind::Doctor),
+        ),
     })
 }
 
@@ -221,29 +216,30 @@ pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice
         let text = "The node must be up when the window ends. Only an operator can end this window early.";
         return step("maintenance", text, None);
     }
-    linked(step("maintenance", cure, signed("maintenance end", explanation)), "maintenance")
+    linked(step("maintenance", cure, signed(ActionKind::EndMaintenance, explanation)), "maintenance")
 }
 
-fn repair(fault: CauseKind, background: &Background) -> Advice {
-    let Background { latest: facts, is_catching_up, shares_silence, .. } = *background;
-    let last = LastRound { facts, is_listed: false, is_catching_up, shares_silence };
-    let cure = if fault == CauseKind::FailedCheck && !background.has_service {
-        "Set `service.port` in the node's config to the port of its service, and restart the node.".into()
-    } else if fault == CauseKind::FailedCheck && background.standing == Standing::Banned {
-        UNCHECKED_DURING_BAN.into()
-    } else {
-        Cause::new(fault, None).fitted_to(last).cure
-    };
-    step(fault.name(), cure, in_folder("doctor"))
+/// The cure of a cause, with the command that tests it.
+pub(super) fn repair(cause: &Cause, background: &Background) -> Advice {
+    let is_unchecked = cause.is_failed_check() && background.has_service && background.standing == Standing::Banned;
+    let cure = if is_unchecked { UNCHECKED_DURING_BAN } else { cause.cure.as_str() };
+    step(cause.kind.name(), cure, background.test.clone())
+}
+
+/// The failed check that the diagnosis names, as the cause or beside it.
+fn failed_check(background: &Background) -> Option<&Cause> {
+    let diagnosis = &background.diagnosis;
+    diagnosis.cause.as_ref().filter(|cause| cause.is_failed_check()).or(diagnosis.failed_check.as_ref())
 }
 
 /// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.
-/// `test` is the command that tries the service.
-pub(super) fn without_result(explanation: &Explanation, test: Option<String>) -> Option<Advice> {
+pub(super) fn without_result(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let check = explanation.now.checks.as_ref()?.deciding()?;
     if check.outcome != CheckOutcome::Unknown.name() {
         return None;
     }
+
+    let test = background.test.clone();
     // `reason` is set only if the cause lies with the super, and not with the reply of the service.
     if check.reason.is_some() {
         return Some(step("unchecked", "No super could check the service. Tell the operator if that lasts.", test));
@@ -260,9 +256,11 @@ fn way_back(explanation: &Explanation, background: &Background) -> Option<Advice
         Standing::Banned if explanation.now.until_ms.is_some() || !background.is_missing_despite_ban => {
             step("banned", "Keep the node running: it connects when the ban ends, and returns on probation.", None)
         }
-        Standing::Banned => {
-            step("banned", "Nothing keeps the node out any more. Run it, unless it runs already.", in_folder("run"))
-        }
+        Standing::Banned => step(
+            "banned",
+            "Nothing keeps the node out any more. Run it, unless it runs already.",
+            in_folder(ActionKind::Run),
+        ),
         Standing::Probation => {
             step("probation", "Keep the node running. On probation, the ban policy may be stricter.", None)
         }
@@ -276,8 +274,8 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
     if let Some(status) = &now.objection {
         let pause = now.may_object_ms.map(|ms| format!(" The next one is possible from {}.", format_utc(ms)));
         let text = format!("The last objection is {status}.{}", pause.unwrap_or_default());
-        let command = format!("objections {}", label(None, &explanation.node));
-        all.push(linked(step("objection", text, asking(&command, explanation)), "objections"));
+        let action = ActionKind::ShowObjections.of([label(None, &explanation.node)]);
+        all.push(linked(step("objection", text, asking(action, explanation)), "objections"));
     }
 
     let has_active_ban = standing == Standing::Banned && now.until_ms.is_some();
@@ -285,7 +283,7 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
     let has_signer = now.list.is_none() || now.owner.is_some();
     if is_excluded && has_signer && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
-        all.push(step("object", text, signed("object --reason TEXT", explanation)));
+        all.push(step("object", text, signed(ActionKind::Object, explanation)));
     }
 
     all
@@ -312,6 +310,6 @@ fn history(explanation: &Explanation) -> Vec<Advice> {
 }
 
 fn see_round(cause: &'static str, text: String, round: u64, explanation: &Explanation) -> Advice {
-    let command = format!("explain {} --round {round}", label(None, &explanation.node));
-    Advice { round: Some(round), ..step(cause, text, asking(&command, explanation)) }
+    let action = ActionKind::Explain.of([label(None, &explanation.node)]).with(ActionKind::InRound.of([round]));
+    Advice { round: Some(round), ..step(cause, text, asking(action, explanation)) }
 }

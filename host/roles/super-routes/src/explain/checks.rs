@@ -128,17 +128,6 @@ fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
     }
 }
 
-/// Whether the service failed in the last round, or failed before the member left the queue.
-pub(super) fn has_failed(explanation: &Explanation) -> bool {
-    let now = &explanation.now;
-    let are_checks_on = now.in_pool.is_some();
-
-    // A member that has left the queue is not checked any more, so the explained round stands in for the last one.
-    let explained = explanation.seen.as_ref().and_then(|seen| seen.checks.as_ref());
-    let latest = now.checks.as_ref().or(explained.filter(|_| now.out));
-    are_checks_on && latest.is_some_and(is_failed)
-}
-
 /// A sentence for each super's check, and one for the consequence if that is not obvious.
 fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: bool) -> Vec<String> {
     if checks.supers.is_empty() {

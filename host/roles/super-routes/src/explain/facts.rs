@@ -27,7 +27,11 @@ pub(super) fn opening(name: &str, explanation: &Explanation, background: &Backgr
         return text;
     }
 
+    let is_earlier_cause = cause.is_some() && background.latest.observation == Observation::Unobserved;
     let mut text = vec![with_last_service(cause.unwrap_or_else(|| without_cause(name, explanation, background)), now)];
+    if is_earlier_cause {
+        text.push(without_cause(name, explanation, background).into());
+    }
     // The excuse of a common cause already says who may be at fault.
     if background.latest.condition == Condition::Doubtful && !background.latest.has_excuse(ExcuseKind::CommonCause) {
         text.push("The round is doubtful: the fault may lie with the supers.".into());
@@ -53,7 +57,7 @@ fn with_last_service(first: String, now: &Situation) -> Sentence {
     }
 }
 
-/// The first sentence for a member that did not serve, and of which no fault is known.
+/// The sentence for a member that did not serve in the last round, which showed no fault.
 fn without_cause(name: &str, explanation: &Explanation, background: &Background) -> String {
     let now = &explanation.now;
     if background.latest.observation != Observation::Unobserved {

@@ -1,12 +1,10 @@
 //! The sentences and the advice for a listed member, which comes from an operator's list and runs no follower.
 //! These texts therefore name no ping, connection or config file.
 
-use api::text::shell_word;
+use api::action::ActionKind;
 use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
-use config::builtin;
 use kernel::Standing;
-use kernel::checks::secret::PLACEHOLDER;
 use kernel::round::Presence;
 use kernel::round::facts::{Condition, Observation};
 use kernel::settlement::exceptions::Exception;
@@ -33,7 +31,7 @@ pub(super) fn why_unchecked(name: &str, now: &Situation, background: &Background
         format!("No super checks {name} during its ban.")
     } else if now.in_pool.is_none() {
         format!("No super checks {name}, because checks are off in this network.")
-    } else if background.check.is_none() {
+    } else if !background.has_check {
         format!("No super checks {name}, because this network has no active check.")
     } else if now.out && checks::spot_ms(now).is_none() {
         format!("{name} waits for a check, and enters the queue when this round ends.")
@@ -136,25 +134,13 @@ fn ownership_steps(explanation: &Explanation) -> Vec<Advice> {
     );
     let send_key = "Then send the public key to the operator, who verifies that file from a super's folder. The node \
         needs no follower.";
-    let verify_command = format!("nodes verify {} --owner PUBLIC_KEY", label(None, &explanation.node));
+    let verify = ActionKind::VerifyOwner.of([label(None, &explanation.node)]);
 
     vec![
-        step("unclaimed", create_key, Some("key new owner.key".into())),
-        step("unclaimed", "This prints the public key for that file.", Some("key show owner.key".into())),
-        step("verify", send_key, Some(verify_command)),
+        step("unclaimed", create_key, Some(ActionKind::NewOwnerKey.into())),
+        step("unclaimed", "This prints the public key for that file.", Some(ActionKind::ShowOwnerKey.into())),
+        step("verify", send_key, Some(verify)),
     ]
-}
-
-/// The command that checks a service as the supers do. With another config or time limit, the command could pass
-/// where the supers see a failure.
-fn check_command(url: &str, name: &str, config: &str, timeout_ms: u64) -> String {
-    let source = if builtin::find(name).is_some() { format!("builtin:{name}") } else { "FILE".into() };
-    let secret = if config.contains(PLACEHOLDER) { " --secret-file FILE" } else { "" };
-    format!(
-        "check {} --component {source} --policy-config {}{secret} --timeout {timeout_ms}ms",
-        shell_word(url),
-        shell_word(config)
-    )
 }
 
 /// The most urgent step that restores the member's service or standing; `None` if nothing is wrong.
@@ -162,29 +148,21 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
     if let Some(decision) = advice::operators_decision(explanation) {
         return Some(decision);
     }
-    let Some(check) = &background.check else {
+    if !background.has_check {
         return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
-    };
+    }
 
-    let command = explanation
-        .now
-        .endpoint
-        .as_ref()
-        .map(|url| check_command(url, &check.description.name, &check.config, background.check_timeout_ms));
+    let without_result = advice::without_result(explanation, background);
     if let Some(cause) = &explanation.cause
-        && checks::has_failed(explanation)
+        && without_result.is_none()
     {
         if background.latest.condition == Condition::Maintenance {
             return Some(advice::end_maintenance(cause.cure.clone(), explanation));
         }
-        return Some(step("failed_check", cause.cure.clone(), command));
+        return Some(advice::repair(cause, background));
     }
 
-    if let Some(advice) = advice::partial_failure(explanation, command.clone()) {
-        return Some(advice);
-    }
-
-    advice::without_result(explanation, command).or_else(|| match background.standing {
+    advice::partial_failure(explanation, background).or(without_result).or_else(|| match background.standing {
         Standing::Good => None,
         Standing::Banned => Some(step("banned", "Keep the service running. The node returns on probation.", None)),
         Standing::Probation => {
@@ -194,17 +172,4 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
             Some(step("recovering", "Keep the service running until the node's standing is good.", None))
         }
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_command_to_try_a_service_has_the_networks_check_and_survives_a_shell() {
-        assert_eq!(
-            check_command("http://[::1]", "check-http", r#"{"expect":"it's"}"#, 500),
-            r#"check 'http://[::1]' --component builtin:check-http --policy-config '{"expect":"it'\''s"}' --timeout 500ms"#
-        );
-    }
 }

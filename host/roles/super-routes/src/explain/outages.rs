@@ -1,8 +1,8 @@
 //! A member's latest outages, and their sentences.
 
 use api::period::Period;
-use api::view::OutageView;
 use api::view::explanation::{Explanation, OutageSum};
+use api::view::{Diagnosis, OutageView};
 use kernel::base::format::{format_duration, pluralize};
 use kernel::members::outages::OutageKind;
 use store::{Store, StoreError};
@@ -21,7 +21,7 @@ pub(super) struct Outages {
 }
 
 /// The latest outages and the sum of the last week. Blocks the thread.
-pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<Outages, StoreError> {
+pub(super) fn read(reader: &OutageReader, diagnosis: &Diagnosis, store: &Store) -> Result<Outages, StoreError> {
     let now_ms = reader.now_ms;
     let week = Period { from_ms: now_ms.saturating_sub(WEEK_MS), ..Period::ALL };
 
@@ -34,7 +34,7 @@ pub(super) fn read(reader: &OutageReader, store: &Store) -> Result<Outages, Stor
         }
     }
 
-    let latest = reader.latest(store)?.iter().map(|outage| OutageView::of(outage, now_ms)).collect();
+    let latest = reader.latest(store)?.iter().map(|outage| OutageView::diagnosed(outage, diagnosis, now_ms)).collect();
     Ok(Outages { latest, last_week: sum })
 }
 

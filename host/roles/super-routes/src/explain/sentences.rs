@@ -1,15 +1,18 @@
 //! An explanation in sentences for the node's owner. They say nothing that the JSON does not contain.
 //!
-//! [`sections`] puts the sections in order. This file writes two of them: what was seen in the explained round, and
-//! what was decided. The neighbouring modules write the others.
+//! [`sections`] puts the sections in order. This file writes those about the explained round: what was seen, decided
+//! and paid. The neighbouring modules write the others.
 //!
 //! The facts come from two sources. [`Explanation`] is the JSON of the response, so its values are mostly texts.
 //! [`Background`] is never sent. It has the kernel's typed values, and the flags that choose between wordings.
 
+use api::action::Machine;
 use api::kinds::AutomaticMove;
 use api::text::format_utc;
 use api::view::MoveView;
-use api::view::explanation::{Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SeenView, SightingView};
+use api::view::explanation::{
+    Advice, Explanation, OthersHit, Paragraph, PolicyPart, Section, SeenView, SightingView, Topic,
+};
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
 use kernel::round::blame::ExcuseKind;
@@ -53,22 +56,23 @@ pub(super) fn sections(explanation: &Explanation, background: &Background) -> Ve
     }
 
     let all = [
-        section("now", "Now", situation::now(explanation, background)),
-        section("outages", "Outages", outages::sentences(explanation)),
-        section("uptime", "Uptime", uptime),
-        section("claims", "Claims and penalties", claims::sentences(explanation)),
+        section(Topic::Now, "Now", situation::now(explanation, background)),
+        section(Topic::Outages, "Outages", outages::sentences(explanation)),
+        section(Topic::Uptime, "Uptime", uptime),
+        section(Topic::Claims, "Claims and penalties", claims::sentences(explanation)),
         Section {
             time_ms,
-            ..evidence("seen", &format!("What was seen in round {round}"), seen(explanation, background))
+            ..evidence(Topic::Seen, &format!("What was seen in round {round}"), seen(explanation, background))
         },
         evidence(
-            "checks",
+            Topic::Checks,
             &format!("Checks of the service in round {round}"),
             checks::in_round(explanation, background),
         ),
-        evidence("readings", &format!("Readings in round {round}"), readings(explanation)),
-        evidence("decided", "What was decided", decided(explanation, background)),
-        evidence("keys", "Keys", situation::keys(&explanation.now)),
+        evidence(Topic::Readings, &format!("Readings in round {round}"), readings(explanation)),
+        evidence(Topic::Decided, "What was decided", decided(explanation, background)),
+        evidence(Topic::Pay, &format!("Pay in round {round}"), pay(explanation, background)),
+        evidence(Topic::Keys, "Keys", situation::keys(&explanation.now)),
     ];
     all.into_iter().filter(|section| !section.sentences.is_empty()).collect()
 }
@@ -79,12 +83,12 @@ fn readings(explanation: &Explanation) -> Vec<Sentence> {
     vec![format!("The policies read {}.{data}", reported.text()).into()]
 }
 
-fn section(kind: &'static str, title: &str, sentences: Vec<Sentence>) -> Section {
+fn section(kind: Topic, title: &str, sentences: Vec<Sentence>) -> Section {
     let sentences = sentences.into_iter().map(|sentence| sentence.0).collect();
-    Section { kind: kind.into(), title: title.into(), time_ms: None, sentences, evidence: false }
+    Section { kind, title: title.into(), time_ms: None, sentences, evidence: false }
 }
 
-fn evidence(kind: &'static str, title: &str, sentences: Vec<Sentence>) -> Section {
+fn evidence(kind: Topic, title: &str, sentences: Vec<Sentence>) -> Section {
     Section { evidence: true, ..section(kind, title, sentences) }
 }
 
@@ -98,8 +102,9 @@ fn quotes_a_share(explanation: &Explanation) -> bool {
 
 /// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.
 pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragraph> {
-    let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(advice.command_sentence()));
-    let steps = Paragraph { title: "What you can do".into(), sentences: steps.collect(), evidence: false };
+    let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(command_sentence(advice)));
+    let steps =
+        Paragraph { kind: Topic::Advice, title: "What you can do".into(), sentences: steps.collect(), evidence: false };
 
     let mut paragraphs: Vec<Paragraph> = sections.iter().map(paragraph).collect();
     if !advice.is_empty() {
@@ -108,10 +113,27 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
     paragraphs
 }
 
+/// Names the command of an advice, and where to run it.
+fn command_sentence(advice: &Advice) -> Option<String> {
+    let action = advice.action.as_ref()?;
+    let place = match action.machine {
+        Machine::Super => "In a super's folder, the operator runs",
+        Machine::Member => "In the node's folder on its machine, run",
+        Machine::Owner => "On the machine with the owner key, run",
+        Machine::Any | Machine::ThisNode | Machine::Validator | Machine::Unknown => "On any machine, run",
+    };
+    Some(format!("{place} {action}."))
+}
+
 fn paragraph(section: &Section) -> Paragraph {
     let time = section.time_ms.map(|ms| format!(" ({})", format_utc(ms))).unwrap_or_default();
     let sentences = section.sentences.iter().map(|spans| spans.iter().map(|span| span.text.as_str()).collect());
-    Paragraph { title: format!("{}{time}", section.title), sentences: sentences.collect(), evidence: section.evidence }
+    Paragraph {
+        kind: section.kind,
+        title: format!("{}{time}", section.title),
+        sentences: sentences.collect(),
+        evidence: section.evidence,
+    }
 }
 
 /// A name, or the first digits of the key.
@@ -245,7 +267,7 @@ fn sighting(sighting: &SightingView, result: PingResult, has_answered: bool, fac
     }
 }
 
-/// The section on what was decided in the explained round: first the standing, then the points.
+/// The section on what was decided in the explained round: first the standing, then the reward policy.
 fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let mut text: Vec<Sentence> = Vec::new();
 
@@ -264,7 +286,15 @@ fn decided(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
         text.push(others(hit).into());
     }
 
-    text.extend(payment(explanation, background));
+    if let Some(part) = explanation.reward_policy.as_ref().filter(|_| explanation.points.is_some()) {
+        text.extend(policy_and_fault("reward", part));
+    }
+    text
+}
+
+/// The section on the points of the explained round, and on payouts.
+fn pay(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
+    let mut text = payment(explanation, background);
     text.extend(payouts(explanation, background));
     text
 }
@@ -348,13 +378,13 @@ fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     text
 }
 
-/// The reward policy, the points of the explained round, and why the member did not get more.
+/// The points of the explained round, and why the member did not get more.
 fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let exceptions = &background.exceptions;
     let Some(part) = &explanation.reward_policy else { return Vec::new() };
     let Some(points) = explanation.points else { return Vec::new() };
 
-    let mut text = policy_and_fault("reward", part);
+    let mut text: Vec<Sentence> = Vec::new();
     let amount = pluralize(&points.unsigned_abs(), "point", "points");
     let verb = if points < 0 { "lost" } else { "got" };
     // The policy's reason explains the points that it asked for, not their absence.

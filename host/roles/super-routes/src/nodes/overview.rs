@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use api::problem::Problem;
-use api::view::{Cause, GroupTallies, HealthState, NodeGroup, StateFilter, StateView, non_empty};
+use api::view::{Diagnosis, Evidence, GroupTallies, HealthState, NodeGroup, StateFilter, StateView, non_empty};
 use axum::extract::State;
 use kernel::members::Member;
 use kernel::{NodeId, State as Cluster};
@@ -228,17 +228,22 @@ impl Tally {
     }
 }
 
+fn diagnose(node: &NodeId, member: &Member, observations: &Observations, state: &Cluster) -> Diagnosis {
+    Diagnosis::of(node, member, Evidence::from(&observations.with_service(node, state)), state)
+}
+
 fn describe_not_up(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<NodeNotUp> {
     let member = state.members.get(node)?;
-    let checks = observations.with_service(node, state).checks;
+    let diagnosis = diagnose(node, member, observations, state);
+    let cause = diagnosis.cause.as_ref().map(|cause| cause.text.clone());
 
     Some(NodeNotUp {
         node: node.to_string(),
         name: non_empty(&member.profile.name),
-        state: StateView::of(node, member, checks.as_ref(), state),
+        state: diagnosis.into(),
         condition: state.facts_of(member).condition.name().into(),
         banned: member.is_banned(state.meta.settled),
-        cause: Cause::of_member(node, member, checks.as_ref(), state).map(|cause| cause.text),
+        cause,
         last_served_ms: state.last_served_ms(member),
         group: GroupTallies::label(state).and_then(|key| member.label(key)).map(str::to_owned),
     })
@@ -246,7 +251,6 @@ fn describe_not_up(node: &NodeId, observations: &Observations, state: &Cluster) 
 
 fn describe_idle(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<IdleNode> {
     let member = state.members.get(node)?;
-    let checks = observations.with_service(node, state).checks;
 
     // The member gets traffic again when both its penalty and its wait for the pool are over.
     let excluded_until = member.hot.standing.is_excluded().then_some(member.hot.until);
@@ -255,19 +259,18 @@ fn describe_idle(node: &NodeId, observations: &Observations, state: &Cluster) ->
     Some(IdleNode {
         node: node.to_string(),
         name: non_empty(&member.profile.name),
-        state: StateView::of(node, member, checks.as_ref(), state),
+        state: diagnose(node, member, observations, state).into(),
         until_ms: until.map(|round| state.round_end_ms(round)),
     })
 }
 
 fn describe_untroubled(node: &NodeId, observations: &Observations, state: &Cluster) -> Option<UntroubledNode> {
     let member = state.members.get(node)?;
-    let checks = observations.with_service(node, state).checks;
 
     Some(UntroubledNode {
         node: node.to_string(),
         name: non_empty(&member.profile.name),
-        state: StateView::of(node, member, checks.as_ref(), state),
+        state: diagnose(node, member, observations, state).into(),
     })
 }
 

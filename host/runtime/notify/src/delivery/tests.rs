@@ -62,6 +62,7 @@ fn down(number: u16, reason: &str) -> Notification {
         until_ms: None,
         duration_ms: 0,
         cause,
+        present_cause: None,
         doubtful: false,
         maintenance: false,
         never_served: false,

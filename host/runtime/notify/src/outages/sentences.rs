@@ -9,7 +9,7 @@ use crate::{Kind, Notification, Summary};
 
 impl Tracked {
     pub(super) fn down(&self, time_ms: u64) -> Notification {
-        let Cause { text: cause, cure, .. } = &self.outage.cause;
+        let Cause { text: cause, cure, .. } = self.outage.present_cause.as_ref().unwrap_or(&self.outage.cause);
         let from = format_utc(self.outage.from_ms);
         let (predicate, history) = if self.outage.never_served {
             (Some("have never served".into()), "It has never served".into())
@@ -77,7 +77,7 @@ impl Tracked {
 
     fn outage_until(&self, until_ms: u64) -> OutageView {
         let duration_ms = until_ms.saturating_sub(self.outage.from_ms);
-        OutageView { until_ms: Some(until_ms), duration_ms, ..self.outage.clone() }
+        OutageView { until_ms: Some(until_ms), duration_ms, present_cause: None, ..self.outage.clone() }
     }
 
     fn notification(&self, kind: Kind, predicate: &str, outage: OutageView, time_ms: u64) -> Notification {

@@ -19,6 +19,7 @@ fn reading(node: NodeId, rounds: &str, interval_ms: u64) -> Reading {
         until_ms: None,
         duration_ms: failed * interval_ms,
         cause: Cause::new(CauseKind::FailedCheck, Some("answered 404")),
+        present_cause: None,
         doubtful: false,
         maintenance: rounds.ends_with('m'),
         never_served: served == 0,

@@ -71,6 +71,7 @@ impl OwnOutages {
                     until_ms: None,
                     duration_ms: 0,
                     cause,
+                    present_cause: None,
                     doubtful: false,
                     maintenance: false,
                     never_served: false,

@@ -190,6 +190,7 @@ mod tests {
                     until_ms: None,
                     duration_ms: 1,
                     cause,
+                    present_cause: None,
                     doubtful: false,
                     maintenance: false,
                     never_served: false,

@@ -2,6 +2,7 @@
 
 use kernel::NodeId;
 use kernel::members::HelloRejection;
+use kernel::members::admission::AdmissionError;
 
 use super::Supernode;
 
@@ -10,6 +11,13 @@ impl Supernode {
     pub(in crate::rounds) fn close(&mut self, node: &NodeId, refusal: Option<HelloRejection>) {
         if let Some(link) = self.followers.detach(node) {
             if let Some(refusal) = refusal {
+                // An expelled node sends no hello for minutes, in which an admin may admit it again.
+                if refusal == HelloRejection::NotAdmitted(AdmissionError::Expelled) {
+                    self.group.read(|state| {
+                        let name = state.members.get(node).map_or("", |member| member.profile.name.as_str());
+                        self.reception.refused_members.insert(*node, name, &refusal, state);
+                    });
+                }
                 link.out.refuse(self.load().refusal_message(refusal));
             }
             self.handle_detached(node);

@@ -11,7 +11,7 @@ import { presenceMark } from "./strip.js";
 
 const RECENT = { up: "up", down: "down", failed: "down", suspect: "doubtful", maintenance: "maintenance", out: "absent" };
 
-const READS = /^pingward (explain|objections) /;
+const READS = ["explain", "show_objections"];
 
 export const explain = (round) => setQuery({ round });
 
@@ -48,6 +48,7 @@ export function useExplanation(node, round) {
     node.outage?.round,
     node.cause?.kind,
     node.cause?.cure,
+    node.state_cure,
     node.ban?.over,
     node.check?.outcome,
     // A claim changes this difference.
@@ -63,13 +64,13 @@ export function useExplanation(node, round) {
 export function Advice({ advice }) {
   // A link takes the place of a command that only reads.
   const steps = advice.map((step) =>
-    (step.link || step.round) && READS.test(step.command) ? { ...step, command: null } : step,
+    (step.link || step.round) && READS.includes(step.action?.kind) ? { ...step, command: null, action: null } : step,
   );
   const item = ({ text, command, link, round }) => html`<li>
     <p>${withCode(text)} ${link?.startsWith("#/") && html`<a href=${link}>Show the ${link.split(/[/?]/)[1]}</a> `}${round && explainButton(round, `Explain round ${round}`)}</p>
     ${command && html`<p>${code(command)}</p>`}
   </li>`;
-  const isLocal = steps.some(({ command }) => command?.includes("--config"));
+  const isLocal = steps.some(({ action }) => action?.machine === "member");
   const note = isLocal && html`<span class="muted">Run the commands in the node's folder</span>`;
   return (
     advice.length > 0 &&

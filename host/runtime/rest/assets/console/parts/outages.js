@@ -8,6 +8,7 @@ import { Table } from "./table.js";
 const NEARLY_A_DAY_MS = 23 * 3_600_000;
 
 const kindBadge = ({ maintenance, doubtful }) => (maintenance ? badge("maintenance") : doubtful && badge("doubtful"));
+const presentCause = ({ present_cause: cause }) => cause && `; most recently, it ${cause.text}`;
 const timeText = (ms) => new Date(ms).toISOString();
 
 function length({ duration_ms: ms, until_ms: untilMs, count: times }) {
@@ -19,7 +20,7 @@ function length({ duration_ms: ms, until_ms: untilMs, count: times }) {
 export const outageColumns = (evidence) => ({
   From: (outage) => evidence(outage, time(outage.from_ms)),
   Length: length,
-  Cause: (outage) => html`${capitalize(outage.cause.text)}${outage.never_served && " (never up before)"} ${kindBadge(outage)}`,
+  Cause: (outage) => html`${capitalize(outage.cause.text)}${outage.never_served && " (never up before)"}${presentCause(outage)} ${kindBadge(outage)}`,
 });
 
 /** The outages of one node. `all` is the link to the older ones. */

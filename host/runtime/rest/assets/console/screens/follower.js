@@ -64,7 +64,8 @@ function Problems({ status }) {
   if ([...NOT_ADMITTED, ...KEY_REFUSED].includes(refused?.code)) return admissionNotice(status);
   const isUnhealthy = status.health?.ok === false;
   const [standingTitle, usualAdvice = ""] = (!hasLeft(status) && STANDING_TEXTS[standing]) || [];
-  const advice = isUnhealthy || status.checks?.outcome === "failed" ? "Repair your service, and keep the node running." : usualAdvice;
+  // No super knows that the health command fails.
+  const advice = isUnhealthy ? "Repair your service, and keep the node running." : (status.state_cure ?? usualAdvice);
   const isConnected = status.connected_to.length > 0;
   // A missing connection has its own notice, with the error.
   const showsState = state && state !== "up" && (isConnected || state !== "unknown");
