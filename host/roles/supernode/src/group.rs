@@ -1,8 +1,10 @@
 //! Connects the group of supers, which the crate `raft` implements, to one node.
 //!
 //! This module provides the storage and the connections to the other supers, and measures commits. The group stops when
-//! the node stops, and the node stops when the group fails, for example because of a full disk.
+//! the node stops, and the node stops when the group fails, for example because of a full disk. A super whose
+//! files are gone leaves the group but keeps running, because its open files may be the last copy of the data.
 
+use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,8 +30,8 @@ mod tests;
 
 /// Time that a stopping leader gives another super to take over leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between checks whether a read has found a damaged file.
-const DAMAGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks whether a file is gone, or a read has found damage.
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The storage of a super. Clones share the same disks.
 #[derive(Clone, Debug)]
@@ -80,8 +82,34 @@ impl Disks {
             if let Some(damage) = self.damage() {
                 return damage;
             }
-            tokio::time::sleep(DAMAGE_CHECK_INTERVAL).await;
+            tokio::time::sleep(FILE_CHECK_INTERVAL).await;
         }
+    }
+
+    /// The name of an open file that the next start would not find. This can block.
+    fn gone_file(&self) -> std::io::Result<Option<&'static str>> {
+        for (disk, name) in [(&self.state, STATE_FILE), (&self.log, LOG_FILE)] {
+            if disk.is_file_gone()? {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Excludes this super from its group when one of its files is gone.
+    async fn watch_files(&self, group: &Group) -> Infallible {
+        while self.folder.is_some() && group.exclusion().is_none() {
+            tokio::time::sleep(FILE_CHECK_INTERVAL).await;
+            let disks = self.clone();
+            match tokio::task::spawn_blocking(move || disks.gone_file()).await.unwrap_or_else(|error| Err(error.into()))
+            {
+                Ok(Some(file)) => group.exclude_for_gone_file(file),
+                Ok(None) => {}
+                // The next write reports a failing disk.
+                Err(error) => tracing::debug!(%error, "cannot check the data files"),
+            }
+        }
+        std::future::pending().await
     }
 }
 
@@ -146,6 +174,7 @@ async fn supervise(group: Group, tasks: Tasks, disks: Disks) {
         biased;
         () = killed.cancelled() => {}
         damage = disks.wait_for_damage() => tasks.fail(damage.to_string()),
+        never = disks.watch_files(&group) => match never {},
         why = group.wait_until_failed() => {
             let failure = describe_failure(&why, &disks);
             tasks.fail(disks.damage().map_or(failure, |damage| damage.to_string()));

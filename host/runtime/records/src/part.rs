@@ -26,6 +26,8 @@ use crate::stores::RecordStores;
 use crate::submit::Ingress;
 use crate::sync::{REFUSAL, RecordSync, SyncMode};
 
+const FILE_GONE: &str = "their file was deleted or replaced; restart the node, which then fetches them again";
+
 /// The parts of a node that accepts records and stores sealed ones. Parts that need the cluster's genesis are `None`
 /// until it is known.
 #[derive(Clone)]
@@ -72,8 +74,10 @@ impl RecordsPart {
 
     /// Checks whether records can be written to disk, and whether all are there. A node that stores none passes.
     pub fn checks(&self) -> [Check; 2] {
+        let is_gone = self.stores().is_some_and(|stores| stores.is_file_gone());
+        let failure = if is_gone { Some(FILE_GONE.to_owned()) } else { self.failure() };
         [
-            Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}"))),
+            Check::required("keeps_records", failure.map(|why| format!("no records are stored: {why}"))),
             Check::optional("has_all_records", self.incompleteness().filter(|_| self.stores_records())),
         ]
     }

@@ -25,7 +25,7 @@ pub const MAX_RETRY_DELAY: Duration = Duration::from_secs(15);
 const WAIT_PER_ATTEMPT: u32 = 4;
 
 /// Reopens each store of records after a failure, and logs the start and the end of the failure. Cancels `restart` if
-/// a file is damaged. `folder` is `None` for stores in memory.
+/// a file is damaged. Also checks that the current store's file is still in its place. `folder` is `None` for stores in memory.
 pub fn keep_open(
     stores: RecordStores,
     folder: Option<PathBuf>,
@@ -41,6 +41,7 @@ pub fn keep_open(
                 failed.remove(&genesis);
             }
 
+            stores.check_file().await;
             for store in stores.all() {
                 let Some(why) = store.failure() else { continue };
                 if !failed.insert(store.genesis()) {

@@ -7,6 +7,7 @@ mod open;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use kernel::records::copies::Holdings;
 use kernel::records::record_set::RecordSet;
@@ -30,6 +31,8 @@ pub struct RecordStores {
     /// Held while a store is created, which must not block the readers.
     creating: Arc<Mutex<()>>,
     retention: Retention,
+    /// The result of the last [`Self::check_file`].
+    is_file_gone: Arc<AtomicBool>,
 }
 
 impl RecordStores {
@@ -68,6 +71,7 @@ impl RecordStores {
             earlier: Arc::new(Mutex::new(earlier)),
             creating: Arc::default(),
             retention: Retention::default(),
+            is_file_gone: Arc::default(),
         }
     }
 
@@ -142,6 +146,35 @@ impl RecordStores {
         self.all().iter().rev().find_map(|records| records.failure())
     }
 
+    /// Whether the index of the current store was deleted, moved or replaced at the last check.
+    pub fn is_file_gone(&self) -> bool {
+        self.is_file_gone.load(Ordering::Relaxed)
+    }
+
+    /// Updates [`Self::is_file_gone`].
+    pub(crate) async fn check_file(&self) {
+        if self.folder.is_none() {
+            return;
+        }
+
+        let current = Arc::clone(&self.current);
+        match tokio::task::spawn_blocking(move || current.is_file_gone())
+            .await
+            .unwrap_or_else(|error| Err(error.into()))
+        {
+            Ok(is_gone) => {
+                let was_gone = self.is_file_gone.swap(is_gone, Ordering::Relaxed);
+                if is_gone && !was_gone {
+                    tracing::error!(
+                        "the file of records was deleted or replaced; restart the node to fetch them again"
+                    );
+                }
+            }
+            // The next write reports a failing disk.
+            Err(error) => tracing::debug!(%error, "cannot check the file of records"),
+        }
+    }
+
     /// Whether a validator needs more disk space; `None` in memory, or if the disk cannot be measured.
     pub fn is_disk_low(&self) -> Option<bool> {
         let record_bytes = self.totals().ok().map(|totals| totals.bytes);
@@ -180,5 +213,24 @@ impl RecordStores {
             }
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_check_finds_a_deleted_file_and_new_stores_have_their_own() {
+        let folder = tempfile::tempdir().unwrap();
+        for _ in 0..2 {
+            let stores = RecordStores::open(folder.path(), Genesis([1; 16]), Retention::default()).await.unwrap();
+            stores.check_file().await;
+            assert!(!stores.is_file_gone());
+
+            std::fs::remove_file(folder.path().join(local::files::RECORDS_FILE)).unwrap();
+            stores.check_file().await;
+            assert!(stores.is_file_gone());
+        }
     }
 }

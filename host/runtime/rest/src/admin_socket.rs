@@ -26,6 +26,9 @@ const CONNECTIONS: usize = 64;
 /// No connection is displaced here, so idle ones must not keep an operator out for long.
 const LIMITS: HttpLimits = HttpLimits { idle_timeout: HttpLimits::REST.first_request_timeout, ..HttpLimits::REST };
 
+/// Time between two checks whether the socket's file still exists.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Why the admin socket could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
@@ -78,6 +81,10 @@ pub fn check_length(data_dir: &Path) -> Result<(), SocketError> {
 
 /// Creates the admin socket of a data folder, with mode 0600. A socket that an earlier run left is replaced.
 pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
+    Ok(AdminSocket { listener: listen(data_dir)?, path: data_dir.join(SOCKET_FILE) })
+}
+
+fn listen(data_dir: &Path) -> Result<UnixListener, SocketError> {
     check_unused(data_dir)?;
     check_length(data_dir)?;
 
@@ -104,7 +111,25 @@ pub fn bind_socket(data_dir: &Path) -> Result<AdminSocket, SocketError> {
         std::fs::rename(&temporary, &path).map_err(failed)?;
     }
 
-    Ok(AdminSocket { listener, path })
+    Ok(listener)
+}
+
+/// Waits until the socket's file is missing in a private folder, and returns that folder. It creates no folder, which
+/// could hide a disk that is not mounted, or take the place of a folder that an operator wants to move back.
+async fn wait_until_deleted(socket: PathBuf) -> PathBuf {
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let socket = socket.clone();
+        if let Ok(Some(folder)) = tokio::task::spawn_blocking(move || folder_without(&socket)).await {
+            return folder;
+        }
+    }
+}
+
+fn folder_without(socket: &Path) -> Option<PathBuf> {
+    let is_missing = matches!(socket.try_exists(), Ok(false));
+    let is_private = |folder: &&Path| folder.metadata().is_ok_and(|it| it.permissions().mode() & 0o077 == 0);
+    socket.parent().filter(|_| is_missing).filter(is_private).map(Path::to_path_buf)
 }
 
 /// An admin socket that is ready to be served.
@@ -125,7 +150,7 @@ impl AdminSocket {
         async move { self.accept(router, stop).await }
     }
 
-    async fn accept(self, router: Router, stop: CancellationToken) {
+    async fn accept(mut self, router: Router, stop: CancellationToken) {
         let capacity = Arc::new(Semaphore::new(CONNECTIONS));
         let mut connections = tokio::task::JoinSet::new();
 
@@ -134,6 +159,14 @@ impl AdminSocket {
                 biased;
                 () = stop.cancelled() => break,
                 Some(_ended) = connections.join_next() => {}
+                // The admin token is in the same folder, so an operator could otherwise not rescue a super's data.
+                folder = wait_until_deleted(self.path.clone()) => match listen(&folder) {
+                    Ok(listener) => {
+                        tracing::warn!(file = %self.path.display(), "the admin socket was deleted; created it again");
+                        self.listener = listener;
+                    }
+                    Err(error) => tracing::debug!(%error, "cannot create the admin socket again"),
+                },
                 accepted = self.listener.accept() => match accepted {
                     Ok((socket, _)) => {
                         let Ok(permit) = Arc::clone(&capacity).try_acquire_owned() else { continue };

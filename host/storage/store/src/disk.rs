@@ -60,6 +60,8 @@ pub struct Disk {
     saved_checksums: Option<PathBuf>,
     /// The status of the file that was opened last.
     status: Arc<Mutex<Option<Arc<FileStatus>>>>,
+    /// The device and the inode of that file.
+    opened: Arc<Mutex<Option<(u64, u64)>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -91,7 +93,7 @@ pub fn checksums_file(path: &Path) -> PathBuf {
 
 impl Disk {
     fn new(medium: Medium) -> Self {
-        Self { medium, saved_checksums: None, status: Arc::default() }
+        Self { medium, saved_checksums: None, status: Arc::default(), opened: Arc::default() }
     }
 
     /// A file. It is created when the store is first opened, and only its owner can read it.
@@ -127,6 +129,17 @@ impl Disk {
     /// then, although their errors may not name the cause.
     pub fn damage(&self) -> Option<Damage> {
         self.status.lock().as_ref()?.damage.get().cloned()
+    }
+
+    /// Whether the file that was opened last has been deleted, moved or replaced. Writes to it still succeed, but the
+    /// next start will not find them. This asks the file system, so it can block.
+    pub fn is_file_gone(&self) -> io::Result<bool> {
+        let (Some(path), Some(opened)) = (self.path(), *self.opened.lock()) else { return Ok(false) };
+        match path.metadata() {
+            Ok(now) => Ok((now.dev(), now.ino()) != opened),
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(true),
+            Err(error) => Err(error),
+        }
     }
 
     /// Stores that a segment is damaged. Returns the first damage that was found.
@@ -248,8 +261,12 @@ impl Disk {
         match &self.medium {
             Medium::File(path) => {
                 let file = open_or_create(path).map_err(|error| failed(path, error))?;
+                let metadata = file.metadata().map_err(|error| failed(path, error))?;
                 match LockedFile::new(file) {
-                    Ok(file) => Ok(Box::new(file)),
+                    Ok(file) => {
+                        *self.opened.lock() = Some((metadata.dev(), metadata.ino()));
+                        Ok(Box::new(file))
+                    }
                     Err(TryLockError::WouldBlock) => Err(StoreError::InUse { path: path.clone() }),
                     Err(TryLockError::Error(error)) => Err(failed(path, error)),
                 }

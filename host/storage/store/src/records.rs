@@ -142,6 +142,11 @@ impl Records {
         self.disk.damage().map(|damage| damage.to_string()).or_else(|| self.failure.lock().error.clone())
     }
 
+    /// See [`Disk::is_file_gone`].
+    pub fn is_file_gone(&self) -> std::io::Result<bool> {
+        self.disk.is_file_gone()
+    }
+
     /// Whether all writes fail, and reads may fail, until [`Records::reopen`] succeeds.
     pub fn must_reopen(&self) -> bool {
         self.disk.damage().is_some() || self.failure.lock().must_reopen

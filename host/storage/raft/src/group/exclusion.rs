@@ -24,6 +24,13 @@ impl Group {
         }
     }
 
+    /// Excludes this super until its next start, because that start would lack what it writes to this file.
+    pub fn exclude_for_gone_file(&self, file: &str) {
+        if let Some(core) = self.inner.core.get() {
+            core.introducer.progress.exclude(Exclusion::FileGone { file: file.into() });
+        }
+    }
+
     /// The index of the committed entry that lists the members, and their replica ids; `None` before this super has joined.
     pub fn committed_replicas(&self) -> Option<(u64, Vec<u64>)> {
         let members =
@@ -99,7 +106,8 @@ impl Inner {
             let Some(why) = why else { return };
 
             tracing::error!(replica = core.id, "{why}");
-            if let Err(error) = core.machine.log().store_exclusion(why).await {
+            let is_lasting = !matches!(why, Exclusion::FileGone { .. });
+            if is_lasting && let Err(error) = core.machine.log().store_exclusion(why).await {
                 tracing::error!(%error, "cannot store the exclusion; it must be detected again after a restart");
             }
             if let Err(error) = core.raft.shutdown().await {

@@ -79,6 +79,14 @@ pub enum Exclusion {
         #[n(1)]
         cluster: ClusterId,
     },
+    /// A file that it has open was deleted, moved or replaced. This reason is never stored: a file that was only moved
+    /// is still valid.
+    #[n(5)]
+    FileGone {
+        /// The file's name in the data folder.
+        #[n(0)]
+        file: String,
+    },
 }
 
 impl fmt::Display for Exclusion {
@@ -116,6 +124,11 @@ impl fmt::Display for Exclusion {
                  pingward-rejoin@NAME does all three. If the restore was a mistake, stop all supers, and run \
                  `pingward cluster restore --replace --keep-supers` here. If no operator made it, treat the key of that \
                  super as stolen"
+            ),
+            Self::FileGone { file } => write!(
+                f,
+                "its file {file} was deleted or replaced, so it confirms no more changes. Before you stop it, run \
+                 `pingward doctor` on it"
             ),
             Self::WrongState { round } => write!(
                 f,

@@ -193,6 +193,28 @@ fn reopening_after_a_rejected_write_finds_all_acknowledged_data() {
 }
 
 #[test]
+fn only_another_program_makes_an_open_file_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let [path, moved] = ["records.redb", "moved"].map(|name| folder.path().join(name));
+    let records = open(&Disk::file(&path));
+    records.seal(&consecutive_batches(1..=3), KEEP_SIGNED_ROOTS).unwrap();
+    *records.failure.lock() = crate::records::WriteFailure { error: Some("no space left".into()), must_reopen: true };
+    records.reopen().unwrap();
+    assert!(!records.is_file_gone().unwrap());
+
+    std::fs::rename(&path, &moved).unwrap();
+    assert!(records.is_file_gone().unwrap());
+    std::fs::copy(&moved, &path).unwrap();
+    assert!(records.is_file_gone().unwrap(), "a copy gets no further writes");
+    std::fs::rename(&moved, &path).unwrap();
+    assert!(!records.is_file_gone().unwrap());
+
+    folder.close().unwrap();
+    assert!(records.is_file_gone().unwrap());
+    assert!(!open(&Disk::memory()).is_file_gone().unwrap());
+}
+
+#[test]
 fn reopening_does_not_create_a_missing_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("records.redb");
