@@ -19,6 +19,7 @@
 #![warn(missing_docs)]
 
 pub mod action;
+pub mod answer;
 pub mod directory;
 pub mod envelope;
 pub mod events;

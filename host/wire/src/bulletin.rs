@@ -17,6 +17,8 @@ pub const MEMBERS: usize = 500;
 const CODE_BYTES: usize = 64;
 const FACT_BYTES: usize = 300;
 const TEXT_BYTES: usize = 2_000;
+/// Longer parts of a hint are dropped, bytes.
+const PARTS_BYTES: usize = 4_000;
 /// The doubling wait allows fewer handovers in an hour.
 const HANDOVERS: usize = 32;
 
@@ -68,6 +70,8 @@ pub struct SharedAlert {
     pub about: String,
     pub summary: String,
     pub hint: String,
+    /// The hint with its actions, in JSON; may be empty. Its texts are not checked.
+    pub hint_parts: String,
     /// Whether the author knows more about this problem than the leader.
     pub is_first_hand: bool,
 }
@@ -101,7 +105,10 @@ impl Bulletin {
         self.unsealed = self.unsealed.into_iter().take(OPEN_BATCHES).collect();
         self.members = self.members.into_iter().take(MEMBERS).collect();
 
-        for SharedAlert { code, about, summary, hint, .. } in &mut self.alerts {
+        for SharedAlert { code, about, summary, hint, hint_parts, .. } in &mut self.alerts {
+            if hint_parts.len() > PARTS_BYTES {
+                hint_parts.clear();
+            }
             *code = Plain.sanitize(code, CODE_BYTES);
             for text in [about, summary, hint] {
                 *text = Plain.sanitize(&text.replace('\n', " "), TEXT_BYTES);
@@ -121,12 +128,8 @@ impl Bulletin {
 
 pub fn write_bulletin(origin: Origin, bulletin: &Bulletin) -> pb::Bulletin {
     let alerts = bulletin.alerts.iter().cloned();
-    let alerts = alerts.map(|SharedAlert { code, about, summary, hint, is_first_hand }| pb::bulletin::Alert {
-        code,
-        about,
-        summary,
-        hint,
-        is_first_hand,
+    let alerts = alerts.map(|SharedAlert { code, about, summary, hint, hint_parts, is_first_hand }| {
+        pb::bulletin::Alert { code, about, summary, hint, hint_parts, is_first_hand }
     });
     let unsealed = bulletin.unsealed.iter().map(|(batch, failure)| pb::bulletin::Unsealed {
         batch: *batch,
@@ -174,12 +177,8 @@ pub fn read_bulletin(from: pb::Bulletin) -> Result<(Origin, Bulletin), Malformed
         members.insert(read_key(&node)?, MemberFacts { same_key, refusal });
     }
     let alerts = from.alerts.into_iter();
-    let alerts = alerts.map(|pb::bulletin::Alert { code, about, summary, hint, is_first_hand }| SharedAlert {
-        code,
-        about,
-        summary,
-        hint,
-        is_first_hand,
+    let alerts = alerts.map(|pb::bulletin::Alert { code, about, summary, hint, hint_parts, is_first_hand }| {
+        SharedAlert { code, about, summary, hint, hint_parts, is_first_hand }
     });
 
     let bulletin = Bulletin {
@@ -197,7 +196,7 @@ pub fn read_bulletin(from: pb::Bulletin) -> Result<(Origin, Bulletin), Malformed
     Ok((Origin { author: read_key(&from.author)?, id: from.id, age_ms: from.age_ms }, bulletin.limited()))
 }
 
-fn read_key(bytes: &[u8]) -> Result<NodeId, Malformed> {
+pub(crate) fn read_key(bytes: &[u8]) -> Result<NodeId, Malformed> {
     bytes.try_into().map(NodeId).map_err(|_| Malformed("a key that does not have 32 bytes"))
 }
 
@@ -213,6 +212,7 @@ mod tests {
             about: String::new(),
             summary,
             hint: "a\nb".into(),
+            hint_parts: " ".repeat(PARTS_BYTES + 1),
             is_first_hand: true,
         };
         let sent = Bulletin { alerts: vec![alert; ALERTS + 3], quorum_for_ms: Some(0), ..Bulletin::default() };
@@ -221,7 +221,8 @@ mod tests {
         let (received_origin, received) = read_bulletin(write_bulletin(origin, &sent)).unwrap();
         assert_eq!((received_origin, &received), (origin, &sent.limited()));
         assert_eq!((received.alerts.len(), received.omitted_alerts), (ALERTS, 3));
-        let SharedAlert { summary, hint, .. } = &received.alerts[0];
+        let SharedAlert { summary, hint, hint_parts, .. } = &received.alerts[0];
+        assert!(hint_parts.is_empty());
         assert!(summary.len() == TEXT_BYTES && summary.starts_with("?[2J") && hint == "a b");
     }
 }

@@ -341,8 +341,13 @@ async fn a_validator_exports_its_own_metrics() {
         policies: BTreeSet::new(),
     });
     let view = ValidatorView { supers: vec!["a:1".into(), "b:1".into()], ..ValidatorView::default() };
-    let part =
-        ValidatorPart { progress: watch::channel(Default::default()).1, view: watch::channel(view).1, signer, records };
+    let part = ValidatorPart {
+        progress: watch::channel(Default::default()).1,
+        view: watch::channel(view).1,
+        reach: watch::channel(None).1,
+        signer,
+        records,
+    };
     let router = node(Role::Validator, Metrics::new(), part);
     let text = assert_metrics(&router, &[&VALIDATOR, &RECORDS]).await;
     for line in ["pingward_validator_in_set 1", "pingward_validator_supers_connected 2"] {

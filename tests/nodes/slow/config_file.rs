@@ -11,6 +11,7 @@ use net::keys::NodeKey;
 use serde_json::json;
 use server::{Node, Replica as _};
 use supernode::SuperPart;
+use supernode::alerts::Wording as _;
 use supernode::policy_manager::{FileAlerts, Obstacle, Waiting};
 use tokio::time::timeout;
 
@@ -166,8 +167,13 @@ impl Table {
             let policies = self.edit(edit);
             self.load(&policies, trigger).await;
             if !applies {
-                let names_all = |alert: &api::view::Alert| alert.summary.matches("is rejected:").count() == 4;
-                until_alerts(self.first(), &cell, |alerts| alerts.not_applied.as_ref().is_some_and(names_all)).await;
+                let names_all = |alerts: &FileAlerts| {
+                    alerts
+                        .not_applied
+                        .as_ref()
+                        .is_some_and(|it| it.alert().summary.matches("is rejected:").count() == 4)
+                };
+                until_alerts(self.first(), &cell, names_all).await;
                 assert_eq!((self.targets().await, waiting(self.first())), (before, vec![]), "{cell}");
                 continue;
             }

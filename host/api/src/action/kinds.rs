@@ -163,6 +163,27 @@ actions! {
     SetSetting Any "cluster set |{setting} {value}" "PUT /v1/settings";
     ShowStatus Any "status" "GET /v1/status";
 
+    // The cures of alerts.
+    AcceptRecordLoss Any "record accept-loss --reason {text}" "POST /v1/records/accept-loss";
+    BackUpOwnState ThisNode "cluster backup {file} --read local" "GET /v1/cluster/backup?read=local";
+    ConfirmConcerns Any "policy activate {policy} --yes" "POST /v1/policies/activate";
+    ConfirmTimeJump Any "cluster time confirm" "POST /v1/cluster/time/confirm";
+    GroupPageByLabel Any "cluster page --group-by {label}" "PUT /v1/page";
+    ImportRecordFile Validator "record import {file}" "POST /v1/records/import";
+    LengthenRounds Any "cluster set round.interval_ms {duration}" "PUT /v1/settings";
+    LiftBansOfGroup Any "bans lift --label {label}={value} --reason {text}" "POST /v1/bans/lift";
+    LiftBansOfPolicy Any "bans lift --policy {digest}" "POST /v1/bans/lift";
+    ListFailingGroup Any "nodes --state not_up --label {label}={value}" "GET /v1/nodes?state=not_up";
+    ListFailingNodes Any "nodes --state not_up" "GET /v1/nodes?state=not_up";
+    ListRestoreLosses Any "cluster confirm-restore --dry-run" "GET /v1/cluster/restore";
+    RemoveLostValidator Any "validators remove {node}" "DELETE /v1/validators/{node}";
+    RenewAdminToken Any "operators add {name} --role admin" "POST /v1/operators";
+    ReplaceWithBackup Super "cluster restore {file} --replace" "";
+    RestoreComponentFile ThisNode "policy restore-file {slot}" "";
+    RetryAllBatches Any "record retry --all" "POST /v1/records/retry";
+    RewindClusterTime Any "cluster time rewind {time}" "POST /v1/cluster/time/rewind";
+    StageCheck Any "policy stage check" "POST /v1/policies/check";
+
     // Routes that hints name for the authors of HTTP clients.
     GetOpenApi Any "" "GET /openapi.json";
     GetPolicies Any "" "GET /v1/policies";

@@ -4,6 +4,7 @@
 //! code from `monitoring.toml`.
 
 use super::Alert;
+use crate::action::Hint;
 
 /// Which supers send a notification about an alert, and export it in `pingward_alerts`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +48,7 @@ alert_codes! {
     SuperSilent = "super_silent", Cluster;
     SuperBehind = "super_behind", Cluster;
     SuperExcluded = "super_excluded", EachSuper;
+    SuperFileGone = "super_file_gone", EachSuper;
     NoMajority = "no_majority", EachSuper;
     NoRounds = "no_rounds", EachSuper;
     SuperDistant = "super_distant", EachSuper;
@@ -76,6 +78,8 @@ alert_codes! {
     PoolEmpty = "pool_empty", Cluster;
     PoolOld = "pool_old", Cluster;
     ValidatorsMissing = "validators_missing", Cluster;
+    ValidatorUnreachable = "validator_unreachable", Cluster;
+    ValidatorFileGone = "validator_file_gone", Cluster;
     BatchStuck = "batch_stuck", Cluster;
     ValidatorDiskLow = "validator_disk_low", Cluster;
     RecordsFewCopies = "records_few_copies", Cluster;
@@ -95,7 +99,7 @@ impl AlertCode {
     }
 
     /// An alert of this kind.
-    pub fn alert(self, summary: impl Into<String>, hint: impl Into<String>) -> Alert {
+    pub fn alert(self, summary: impl Into<String>, hint: impl Into<Hint>) -> Alert {
         Alert::new(self.name(), summary, hint)
     }
 }

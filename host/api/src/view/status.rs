@@ -14,6 +14,8 @@ use super::{
     ChecksStatus, HealthView, HistoryReach, IncidentView, MaintenanceWindow, MemberChecks, OutageView, RecordFeeView,
     RulesView, ServiceView, StateView, name_of,
 };
+use crate::action::Hint;
+use crate::directory::ValidatorEntry;
 use crate::problem::ProblemView;
 
 /// The status of a node.
@@ -228,6 +230,9 @@ pub struct ClusterAlert {
     pub summary: String,
     /// What to do.
     pub hint: String,
+    /// The hint with its actions; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint_parts: Option<Hint>,
     /// The name of the super that has raised it, which the texts call "this super". Several can have the same problem.
     pub supers: Vec<String>,
 }
@@ -358,7 +363,11 @@ pub struct ValidatorStatus {
     pub checked_round: Option<u64>,
     /// The policy by which it signs records; null if no leader has named one.
     pub signing_policy: Option<SigningPolicyView>,
-    /// Why it signs no statements; empty if it does.
+    /// The other validators that it cannot reach, because they are down or the network is at fault.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub unreachable: Vec<ValidatorEntry>,
+    /// Its own problems: it signs no statements, its file of records is gone, or it reaches no quorum of validators.
     pub alerts: Vec<Alert>,
 }
 
@@ -472,6 +481,9 @@ pub struct Alert {
     pub summary: String,
     /// What to do, with the command that helps.
     pub hint: String,
+    /// The hint with its actions; missing if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hint_parts: Option<Hint>,
     /// What the alert is about, to distinguish alerts of the same kind.
     #[serde(skip)]
     pub about: String,
@@ -488,11 +500,14 @@ pub struct Alert {
 
 impl Alert {
     /// An alert that is the only one of its kind.
-    pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<String>) -> Self {
+    pub fn new(code: &'static str, summary: impl Into<String>, hint: impl Into<Hint>) -> Self {
+        let hint: Hint = hint.into();
+        let has_action = hint.actions().next().is_some();
         Self {
             code: code.into(),
             summary: summary.into(),
-            hint: hint.into(),
+            hint: hint.to_string(),
+            hint_parts: has_action.then_some(hint),
             about: String::new(),
             labels: Vec::new(),
             degree: 0,

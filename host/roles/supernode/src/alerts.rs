@@ -2,7 +2,10 @@
 //!
 //! A group continues to work while it loses its redundancy, so the loss is easy to miss. Each super compares the
 //! cluster with its expected state. It logs each problem when it begins and when it ends, and lists the open ones in
-//! `/v1/status`, beside those in the bulletins of the other supers. [`api::view::AlertCode`] is the table of all alerts.
+//! `/v1/status`, beside those in the bulletins of the other supers. [`api::view::AlertCode`] lists all alerts.
+//!
+//! [`Health`] has the facts of one moment. `table` names the function that reads them for each code, and `wording` has
+//! the sentences. `tracker` decides when an alert begins and ends.
 
 mod attention;
 mod clock;
@@ -10,20 +13,21 @@ mod cluster;
 mod condition;
 mod copies;
 mod decisions;
-mod divergence;
 mod expiry;
 mod forgeries;
 mod history;
 mod hold;
-mod hooks;
 mod idle_supers;
+mod network;
 mod outages;
 mod series;
 mod supers;
+mod table;
 #[cfg(test)]
 mod tests;
 mod tracker;
 mod validators;
+mod wording;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -34,9 +38,10 @@ use api::view::{Alert, ClusterAlerts, HeldMember};
 pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
 pub use condition::Health;
-pub(crate) use decisions::suspect_hint;
+pub(crate) use decisions::suspect_cause;
 use forgeries::SuperForgeries;
 use history::HistoryWatch;
+use hold::PayoutHold;
 use idle_supers::IdleSupers;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::interface::Slot;
@@ -44,7 +49,7 @@ use kernel::{NodeId, RoundId, State};
 use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
 use notify::Sink;
-use outages::OutageWatch;
+use outages::{OutageFacts, OutageWatch};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
@@ -55,12 +60,12 @@ pub(crate) use tracker::AlertTracker;
 #[cfg(test)]
 pub(crate) use tracker::tests::TestSuper;
 use validators::ValidatorReadings;
-use wire::bulletin::{Bulletin, MemberFacts, SharedAlert};
+use wire::bulletin::{Bulletin, MemberFacts};
+pub use wording::Wording;
 
 use crate::checks::Checker;
 use crate::checks::problems::CheckWatch;
 use crate::connected_followers::ConnectedFollowers;
-use crate::findings::Findings;
 use crate::group::Group;
 use crate::other_cluster::OtherCluster;
 use crate::policy_manager::PolicyManager;
@@ -248,18 +253,11 @@ impl Alerts {
         let (cluster, is_compiling) =
             self.group.read(|state| (state.meta.cluster.to_string(), self.policies.is_compiling_active(state)));
         let quorum_for = self.lock().firing.attention().quorum_for();
-        let alerts = self.firing().into_iter().map(|alert| SharedAlert {
-            code: alert.code.into(),
-            about: alert.about,
-            summary: alert.summary,
-            hint: alert.hint,
-            is_first_hand: alert.is_first_hand,
-        });
 
         let bulletin = Bulletin {
             leading_term: (health.leadership() == Leader::This).then_some(term),
             can_lead: !is_compiling && health.exclusion.is_none(),
-            alerts: alerts.collect(),
+            alerts: self.firing().into_iter().map(cluster::share).collect(),
             validators: self.hub.streams(),
             quorum_for_ms: quorum_for.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
             stuck: health.stuck_batches.clone(),
@@ -301,7 +299,8 @@ impl Alerts {
         let is_silent =
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
 
-        let streams = self.hub.streams();
+        let connected = self.hub.self_checks();
+        let too_old = self.hub.too_old();
         let count_copies = self.hub.copy_counter();
         let is_disk_low = self.hub.is_disk_low_by_validator();
         let now_ms = self.group.now_ms();
@@ -314,7 +313,8 @@ impl Alerts {
             let idle_supers =
                 self.lock().idle_supers.update(state, |node| fresh.get(node).is_some_and(|it| it.can_lead));
             let validators = ValidatorReadings {
-                streams,
+                connected,
+                too_old,
                 twins: self.hub.twins(),
                 is_disk_low,
                 copies: count_copies(state),
@@ -324,10 +324,10 @@ impl Alerts {
 
             Health {
                 settled_ago,
-                other_cluster: self.other_cluster.alert(state),
+                other_cluster: self.other_cluster.expected(state),
                 large_outages,
                 idle_supers,
-                refused_members: self.refused_members.alert(state),
+                refused_members: self.refused_members.waiting(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
                 ..Health::of_state(state, self.node, causes, now_ms).with_validators(state, &validators)
@@ -344,17 +344,16 @@ impl Alerts {
             config_files: self.policies.file_alerts(),
             distant_member: self.group.distant_member(),
             has_measured_voters: self.group.has_measured_voters(),
-            overload: self.load_watch.findings(),
-            doubted_paths: self.link_watch.findings(),
+            overload: self.load_watch.overload(),
+            doubted_paths: self.link_watch.troubles(),
             accepted_ago: self.link_watch.accepted_ms().map(|ms| Duration::from_millis(now_ms.saturating_sub(ms))),
             stuck_batches: self.hub.stuck(),
             clock: self.group.own_clock(),
             is_history_judged: self.history.is_judged(),
             diverged: self.diverged.get(),
             is_disputed: self.group.is_disputed(),
-            has_wrong_state: self.group.divergence().is_some(),
-            exclusion: self.group.exclusion().map(|why| why.to_string()),
-            expiring_certificate: self.certificate.as_ref().and_then(expiry::certificate_alert),
+            exclusion: self.group.exclusion(),
+            expiring_certificate: self.certificate.as_ref().and_then(expiry::certificate),
             members,
             ..health
         }
@@ -366,7 +365,7 @@ impl Alerts {
         if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
     }
 
-    fn large_outages(&self, cluster: &State) -> Vec<Alert> {
+    fn large_outages(&self, cluster: &State) -> Vec<OutageFacts> {
         let mut state = self.lock();
         // A super that starts applies old rounds again.
         if state.is_watching { state.outages.update(cluster) } else { Vec::new() }
@@ -434,19 +433,19 @@ impl Health {
             interval: Duration::from_millis(state.meta.settings.interval_ms),
             quorum: state.quorum(),
             time: TimeHealth::of(&state.meta),
-            payout_hold: hold::alert(state),
+            payout_hold: PayoutHold::of(state),
             has_answering_follower: state.members.values().any(|member| !member.is_listed() && member.has_answered()),
             silent_followers: SilentFollowers::of(state),
             has_lost_history: state.has_lost_history(),
             unsealed_batches: unsealed.first().copied().zip(unsealed.last().copied()),
             held_slots: Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves).collect(),
-            held_nodes: HeldMember::names(&HeldMember::first_of(state), state.held_members().len()),
+            held_members: (HeldMember::first_of(state), state.held_members().len()),
             suspect_rounds: decisions::suspect_rounds(state, causes),
             unready_policies: decisions::unready_policies(state, node),
             failing_policies: decisions::failing_policies(state),
             stopped_pay: decisions::stopped_pay(state),
             forgeries: SuperForgeries::of_all(state),
-            expiring_tokens: state.operators().filter_map(|operator| expiry::token_alert(operator, now_ms)).collect(),
+            expiring_tokens: state.operators().filter_map(|operator| expiry::token(operator, now_ms)).collect(),
             ..Self::default()
         }
     }

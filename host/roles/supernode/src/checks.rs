@@ -14,6 +14,7 @@ mod candidate;
 mod changed_files;
 mod driver;
 mod engine;
+pub(crate) mod facts;
 pub mod problems;
 mod rate_limit;
 pub(crate) mod secret;

@@ -1,114 +1,84 @@
-//! What the sources of alerts answer: a problem is present, absent or unknown.
+//! What a source of alerts answers if several subjects can have its problem, such as supers or slots.
 //!
 //! Invariant: a problem is unknown until its source reports it or rules it out.
 
-use api::view::{Alert, AlertCode};
+pub(crate) use api::answer::Answer;
 
 /// Rounds in a row that must have a problem before it is reported.
 pub(crate) const LASTING_ROUNDS: u32 = 2;
 
-/// Whether one problem exists.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
-    Present,
-    Absent,
-    Unknown,
+/// The answers about one kind of problem. A subject without an answer, such as a removed one, does not have it.
+#[derive(Clone, Debug)]
+pub struct Answers<F> {
+    pub(crate) subjects: Vec<Subject<F>>,
+    /// If not, every absence is unknown, including that of a worse degree of a problem.
+    pub(crate) can_rule_out: bool,
 }
 
-/// The answers of one source, or of several.
-#[derive(Clone, Debug, Default)]
-pub struct Findings {
-    present: Vec<Alert>,
-    /// Each problem with such a code is absent, unless it is present or unknown. That includes removed subjects.
-    ruled_out: Vec<AlertCode>,
-    /// The exceptions: a code, and what its alert would be about.
-    unknown: Vec<(AlertCode, String)>,
-    /// The nodes that have a series of their own: a code, what its alert would be about, and the node's display name.
-    nodes: Vec<(AlertCode, String, String)>,
+#[derive(Clone, Debug)]
+pub(crate) struct Subject<F> {
+    /// What its alert would be about.
+    pub about: String,
+    /// The display name of a node that has a series of its own.
+    pub node: Option<String>,
+    pub answer: Answer<F>,
 }
 
-impl Findings {
-    /// The problems that are present.
-    pub fn alerts(&self) -> &[Alert] {
-        &self.present
+/// No subject has the problem.
+impl<F> Default for Answers<F> {
+    fn default() -> Self {
+        Self { subjects: Vec::new(), can_rule_out: true }
     }
+}
 
-    pub(crate) fn push(&mut self, alert: Alert) {
-        self.present.push(alert);
-    }
-
-    pub(crate) fn extend(&mut self, alerts: impl IntoIterator<Item = Alert>) {
-        self.present.extend(alerts);
-    }
-
-    /// If the source can tell, the problems with this code that it does not report are absent.
-    pub(crate) fn rule_out_others(&mut self, code: AlertCode, can_tell: bool) {
-        self.ruled_out.extend(can_tell.then_some(code));
-    }
-
-    /// Reports the problems of a source that sees all of them at any moment.
-    pub(crate) fn report_all(&mut self, code: AlertCode, alerts: impl IntoIterator<Item = Alert>) {
-        self.extend(alerts);
-        self.rule_out_others(code, true);
-    }
-
-    pub(crate) fn note_unknown(&mut self, code: AlertCode, about: impl ToString) {
-        self.unknown.push((code, about.to_string()));
-    }
-
-    /// Notes a node that can have this problem, and whether the source can tell.
-    pub(crate) fn note_node(&mut self, code: AlertCode, about: impl ToString, name: String, can_tell: bool) {
-        let about = about.to_string();
-        if !can_tell {
-            self.note_unknown(code, &about);
-        }
-        self.nodes.push((code, about, name));
-    }
-
-    pub(crate) fn merge(&mut self, other: &Self) {
-        self.present.extend_from_slice(&other.present);
-        self.ruled_out.extend_from_slice(&other.ruled_out);
-        self.unknown.extend_from_slice(&other.unknown);
-        self.nodes.extend_from_slice(&other.nodes);
-    }
-
-    /// Makes every absent problem unknown.
-    pub(crate) fn doubt_absences(&mut self) {
-        self.ruled_out.clear();
-    }
-
-    /// Whether the problem exists in this degree or a worse one.
-    pub(crate) fn answer(&self, code: &str, about: &str, degree: u8) -> Answer {
-        let is_ruled_out = self.ruled_out.iter().any(|other| other.name() == code);
-        let is_unknown = self.unknown.iter().any(|(other, subject)| other.name() == code && subject == about);
-
-        if self.present.iter().any(|alert| alert.code == code && alert.about == about && alert.degree >= degree) {
-            Answer::Present
-        } else if is_ruled_out && !is_unknown {
-            Answer::Absent
-        } else {
-            Answer::Unknown
+/// For a problem that exists at most once.
+impl<F> From<Answer<F>> for Answers<F> {
+    fn from(answer: Answer<F>) -> Self {
+        match answer {
+            Answer::Absent => Self::default(),
+            Answer::Unknown => Self::default().conclusive_if(false),
+            Answer::Present(_) => [("", answer)].into_iter().collect(),
         }
     }
+}
 
-    /// Whether no problem with this code is unknown.
-    pub(crate) fn is_complete(&self, code: AlertCode) -> bool {
-        self.ruled_out.contains(&code) && self.unknown.iter().all(|(other, _)| *other != code)
+impl<F, A: ToString> FromIterator<(A, Answer<F>)> for Answers<F> {
+    fn from_iter<I: IntoIterator<Item = (A, Answer<F>)>>(answers: I) -> Self {
+        let mut all = Self::default();
+        answers.into_iter().for_each(|(about, answer)| all.add(about, answer));
+        all
+    }
+}
+
+impl<F> Answers<F> {
+    pub(crate) fn add(&mut self, about: impl ToString, answer: Answer<F>) {
+        self.subjects.push(Subject { about: about.to_string(), node: None, answer });
     }
 
-    /// The subjects that are unknown, with nodes by their display names. `None` if any subject may have the problem.
-    pub(crate) fn unknown_subjects(&self, code: AlertCode) -> Option<impl Iterator<Item = &str>> {
-        let unknown = self.unknown.iter().filter(move |(other, _)| *other == code);
-        let subjects = unknown.map(move |(_, about)| {
-            let node = self.nodes.iter().find(|(other, node, _)| *other == code && node == about);
-            node.map_or(about, |(_, _, name)| name).as_str()
-        });
-        self.ruled_out.contains(&code).then_some(subjects)
+    pub(crate) fn add_node(&mut self, about: impl ToString, name: String, answer: Answer<F>) {
+        self.subjects.push(Subject { about: about.to_string(), node: Some(name), answer });
     }
 
-    /// Each problem that a node is known not to have, with the node's display name.
-    pub(crate) fn absent_by_node(&self) -> impl Iterator<Item = (AlertCode, &str)> {
-        let absent = self.nodes.iter().filter(|(code, about, _)| self.answer(code.name(), about, 0) == Answer::Absent);
-        absent.map(|(code, _, name)| (*code, name.as_str()))
+    /// Makes every absence unknown, unless the source can tell.
+    pub(crate) fn conclusive_if(self, can_tell: bool) -> Self {
+        Self { can_rule_out: self.can_rule_out && can_tell, ..self }
+    }
+
+    /// The facts of the problems that exist.
+    pub(crate) fn present(&self) -> impl Iterator<Item = &F> {
+        self.subjects.iter().filter_map(|it| if let Answer::Present(facts) = &it.answer { Some(facts) } else { None })
+    }
+
+    pub(crate) fn unknown(&self) -> impl Iterator<Item = &Subject<F>> {
+        self.subjects.iter().filter(|subject| matches!(subject.answer, Answer::Unknown))
+    }
+
+    /// Whether a subject has a problem whose facts match.
+    pub(crate) fn answer(&self, about: &str, is_match: impl Fn(&F) -> bool) -> Answer<()> {
+        let mut own = self.subjects.iter().filter(|subject| subject.about == about);
+        if own.any(|subject| matches!(&subject.answer, Answer::Present(facts) if is_match(facts))) {
+            return Answer::Present(());
+        }
+        Answer::absent_if(self.can_rule_out && self.unknown().all(|subject| subject.about != about))
     }
 }

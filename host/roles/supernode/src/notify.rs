@@ -11,6 +11,7 @@ mod tests;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api::action::ActionKind::ListNodes;
 use api::events::EventKind;
 use api::view::{Alert, AlertCode, Diagnosis, Evidence, MemberChecks};
 use kernel::NodeId;
@@ -139,7 +140,7 @@ impl Reporter {
     pub fn report_alerts(&mut self, mut firing: Vec<Alert>, tracker: &AlertTracker) {
         if std::mem::take(&mut self.has_lost_events) && tracker.is_sender(AlertCode::ChangesLost.name()) {
             let summary = "too many changes at once, so some were not reported";
-            firing.push(AlertCode::ChangesLost.alert(summary, "`pingward nodes` shows all standings"));
+            firing.push(AlertCode::ChangesLost.alert(summary, api::hint![ListNodes, " shows all standings"]));
         }
 
         for Change { kind, key, text } in self.alerts.update(&firing, tracker) {

@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::{Alert, AlertCode};
-use kernel::base::format::pluralize;
 use kernel::base::limits::REFUSED_WAIT_MS;
 use kernel::{ClusterId, NodeId, State};
 use parking_lot::Mutex;
@@ -19,6 +17,14 @@ const RETRY_WITHIN: Duration = Duration::from_secs(1_800);
 
 /// The longest time between two attempts: the node's wait, and the time to connect.
 const RETRY_PERIOD: Duration = Duration::from_millis(REFUSED_WAIT_MS + 10_000);
+
+/// A number of nodes expect another cluster than the one that this super runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedCluster {
+    pub(crate) nodes: usize,
+    pub(crate) expected: ClusterId,
+    pub(crate) running: ClusterId,
+}
 
 /// Each such node with its cluster and its last attempt. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +54,7 @@ impl OtherCluster {
     }
 
     /// Once the cluster has more followers of its own, strangers cannot raise this alert.
-    pub(crate) fn alert(&self, state: &State) -> Option<Alert> {
+    pub(crate) fn expected(&self, state: &State) -> Option<ExpectedCluster> {
         let mut nodes = self.0.lock();
         let has_joined = |node: &NodeId| state.members.contains_key(node) || state.validators.get(node).is_some();
         nodes.retain(|node, (_, last)| last.elapsed() < RETRY_WITHIN && !has_joined(node));
@@ -56,13 +62,7 @@ impl OtherCluster {
         // A timer can bring a list back into the new cluster, so listed members are no sign that it is the right one.
         let followers = state.members.values().filter(|member| !member.is_listed());
         let (cluster, _) = nodes.values().next().filter(|_| nodes.len() > followers.take(MAX_NODES).count())?;
-        let count = pluralize(&nodes.len(), "node expects", "nodes expect");
-        Some(AlertCode::OtherCluster.alert(
-            format!("{count} the cluster {cluster} here, but this super runs the new cluster {}", state.meta.cluster),
-            "if its disk was empty or not mounted, stop it, and mount the disk or run `pingward cluster restore FILE \
-             --replace` with a backup of the expected cluster; the latest backup may be of the new one. If the new cluster \
-             is wanted, each node must join it with a new token",
-        ))
+        Some(ExpectedCluster { nodes: nodes.len(), expected: cluster.clone(), running: state.meta.cluster.clone() })
     }
 }
 
@@ -83,12 +83,12 @@ mod tests {
         let node = NodeId([1; 32]);
 
         refused.note(node, &lab(2).to_string(), &state);
-        assert_eq!(refused.alert(&state), None, "the node of an ancestor follows");
+        assert_eq!(refused.expected(&state), None, "the node of an ancestor follows");
 
         refused.note(node, &lab(1).to_string(), &state);
-        assert!(refused.alert(&state).unwrap().summary.contains(&lab(1).to_string()));
+        assert_eq!(refused.expected(&state).unwrap().expected, lab(1));
 
         refused.forget(&node);
-        assert_eq!(refused.alert(&state), None);
+        assert_eq!(refused.expected(&state), None);
     }
 }

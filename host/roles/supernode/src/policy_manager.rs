@@ -26,7 +26,7 @@
 mod compiling;
 mod config_file;
 mod credentials;
-mod file_alerts;
+pub(crate) mod file_alerts;
 mod pending;
 mod staging;
 mod upload;
@@ -268,6 +268,6 @@ fn lines(findings: &Findings) -> Vec<String> {
 }
 
 /// The reason and the remedy of a rejection, with the same text as in the API.
-fn describe_rejection(reject: &Rejection) -> String {
+pub(crate) fn describe_rejection(reject: &Rejection) -> String {
     Problem::from(reject.clone()).summary()
 }

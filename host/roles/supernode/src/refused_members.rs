@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::view::{self, Alert, AlertCode, RefusalView, RefusedNode};
-use kernel::base::format::pluralize;
+use api::action::ActionKind::SetSetting;
+use api::action::Hint;
+use api::hint;
+use api::view::{self, RefusalView, RefusedNode};
 use kernel::base::limits::{FULL_RETRY_ROUNDS, REFUSED_WAIT_MS};
 use kernel::members::admission::AdmissionError;
 use kernel::members::{HelloRejection, Member};
@@ -31,6 +33,14 @@ const NAMED: usize = 20;
 #[derive(Clone, Debug, Default)]
 pub struct RefusedMembers(Arc<RwLock<Lists>>);
 
+/// The members that wait for the operator, with one of them as an example.
+#[derive(Clone, Debug)]
+pub struct WaitingMembers {
+    pub(crate) count: usize,
+    pub(crate) name: String,
+    pub(crate) rejection: HelloRejection,
+}
+
 #[derive(Debug, Default)]
 struct Lists {
     members: BTreeMap<NodeId, Refusals>,
@@ -47,7 +57,7 @@ struct Refusals {
 }
 
 /// A rejection in words that fit the operator; `None` if it ends without one, or if the cluster's state shows it.
-fn reason(rejection: &HelloRejection) -> Option<String> {
+pub(crate) fn reason(rejection: &HelloRejection) -> Option<String> {
     Some(match rejection {
         HelloRejection::Full { what, .. } => format!("a limit is reached ({what})"),
         HelloRejection::PortMismatch { .. } => "a router changes its source port".into(),
@@ -69,18 +79,23 @@ fn view_of(rejection: &HelloRejection) -> RefusalView {
     RefusalView { code: rejection.code().into(), reason: reason(rejection).unwrap_or_default() }
 }
 
-/// What the operator can do; `None` if the refusal is what the operator has asked for.
-const fn cure(rejection: &HelloRejection) -> Option<&'static str> {
-    if matches!(rejection, HelloRejection::Full { .. }) {
-        Some(
-            "for a full super, add one, or raise listen.max_followers and the limit of open files; otherwise raise \
-             guardrails.members or the limits beside it",
-        )
-    } else if breaks_port_rule(rejection) {
-        Some("to admit nodes behind such routers, run `pingward cluster set round.require_declared_port false`")
-    } else {
-        None
+/// Any other refusal ends without the operator, or is what the operator has asked for.
+const fn needs_operator(rejection: &HelloRejection) -> bool {
+    matches!(rejection, HelloRejection::Full { .. }) || breaks_port_rule(rejection)
+}
+
+/// What the operator can do about a rejection that [needs one](needs_operator).
+pub(crate) fn cure(rejection: &HelloRejection) -> Hint {
+    if breaks_port_rule(rejection) {
+        return hint![
+            "to admit nodes behind such routers, run ",
+            SetSetting.of(["round.require_declared_port", "false"])
+        ];
     }
+    hint![
+        "for a full super, add one, or raise listen.max_followers and the limit of open files; otherwise raise \
+         guardrails.members or the limits beside it"
+    ]
 }
 
 const fn breaks_port_rule(rejection: &HelloRejection) -> bool {
@@ -185,7 +200,8 @@ impl RefusedMembers {
         let name = is_name(name).then(|| name.to_owned());
         // A full super has a line of its own, because it can refuse thousands.
         if first.is_none() && !matches!(rejection, HelloRejection::Full { .. }) {
-            tracing::warn!(%node, name, reason, hint = cure(rejection), "refusing a node");
+            let hint = needs_operator(rejection).then(|| cure(rejection).to_string());
+            tracing::warn!(%node, name, reason, hint, "refusing a node");
         }
 
         list.insert(node, Refusals { first: first.unwrap_or(latest), latest, name, rejection: rejection.clone() });
@@ -251,18 +267,14 @@ impl RefusedMembers {
         (count > 0).then(|| view::Refusals { count, nodes: all.take(NAMED).map(view).collect() })
     }
 
-    /// The number of members that wait for the operator, and the alert about them.
-    pub(crate) fn alert(&self, state: &State) -> Option<(usize, Alert)> {
+    pub(crate) fn waiting(&self, state: &State) -> Option<WaitingMembers> {
         let lists = self.0.read();
         let lasting = lists.members.iter().filter(|(_, refusals)| refusals.has_lasted(state));
-        let mut waiting = lasting.filter_map(|(node, refusals)| Some((node, refusals, cure(&refusals.rejection)?)));
-        let (node, Refusals { name, rejection, .. }, hint) = waiting.next()?;
+        let mut waiting = lasting.filter(|(_, refusals)| needs_operator(&refusals.rejection));
+        let (node, Refusals { name, rejection, .. }) = waiting.next()?;
 
         let name = name.clone().unwrap_or_else(|| node.to_string());
-        let count = waiting.count() + 1;
-        let summary =
-            format!("{} refused, such as {name}: {}", pluralize(&count, "node is", "nodes are"), reason(rejection)?);
-        Some((count, AlertCode::MembersRefused.alert(summary, hint)))
+        Some(WaitingMembers { count: waiting.count() + 1, name, rejection: rejection.clone() })
     }
 }
 
@@ -273,6 +285,7 @@ mod tests {
     use kernel::{Command, LogIndex, Settings, testing};
 
     use super::*;
+    use crate::alerts::Wording as _;
 
     #[test]
     fn only_the_bans_from_the_first_rounds_prolong_the_wait() {
@@ -344,7 +357,7 @@ mod tests {
         let mut summary_after = |round| {
             state.meta.settled = RoundId(round);
             refused.update(&state);
-            refused.alert(&state).map(|(_, alert)| alert.summary)
+            refused.waiting(&state).map(|waiting| waiting.alert().summary)
         };
         assert_eq!(summary_after(PLACEMENT_ROUNDS - 1), None);
         let summary = "1 node is refused, such as b: a limit is reached (the super: 6 followers)";
@@ -357,7 +370,7 @@ mod tests {
         for (round, is_open) in [(100, true), (101, true), (101 + 2 * FULL_RETRY_ROUNDS, false)] {
             state.meta.settled = RoundId(round);
             refused.update(&state);
-            assert_eq!(refused.alert(&state).is_some(), is_open, "a banned member has time to try again: {round}");
+            assert_eq!(refused.waiting(&state).is_some(), is_open, "a banned member has time to try again: {round}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
@@ -10,6 +11,7 @@ use net::call::CallError;
 use net::dial::Dialer;
 use parking_lot::Mutex;
 use tonic::transport::Channel;
+use wire::pb;
 use wire::pb::keeper_client::KeeperClient;
 use wire::records::{self, AttestRequest, Attested};
 
@@ -46,6 +48,22 @@ impl ValidatorConnections {
 
     fn forget(&self, node: &NodeId) {
         self.channels.lock().remove(node);
+    }
+
+    /// Whether another validator answers on the connection that a collector would use.
+    pub(crate) async fn is_reachable(&self, node: NodeId, address: &str, within: Duration) -> bool {
+        let probing = async {
+            let Ok(channel) = self.channel(node, address).await else { return false };
+            // Every release refuses an empty request at once, without its disk or a super.
+            let answer = KeeperClient::new(channel).attest(pb::AttestRequest::default()).await;
+            answer.is_err_and(|status| status.code() == tonic::Code::InvalidArgument)
+        };
+
+        let has_answered = matches!(tokio::time::timeout(within, Box::pin(probing)).await, Ok(true));
+        if !has_answered {
+            self.forget(&node);
+        }
+        has_answered
     }
 
     async fn attest(self, node: NodeId, address: String, request: AttestRequest) -> Result<Attested, SignatureError> {

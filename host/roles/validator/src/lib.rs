@@ -5,6 +5,8 @@
 //! [`record_server`], which also sends sealed records to followers. Apart from that, [`statements`] derives all
 //! balances from the leader's history, and signs their root.
 //!
+//! The [`self_checks`] test whether the validator reaches the others, and still has its file.
+//!
 //! The crate `records` stores the sealed records, as it does on a follower.
 #![forbid(unsafe_code)]
 
@@ -16,6 +18,7 @@ mod policy_loader;
 pub mod readers;
 pub mod record_server;
 mod reports;
+pub mod self_checks;
 pub mod signer;
 mod start;
 pub mod statements;

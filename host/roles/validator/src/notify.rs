@@ -1,9 +1,12 @@
-//! The notifications of a validator to its own operator: that it signs no statements, and that the signing policy has changed.
+//! The notifications of a validator to its own operator: that it signs no statements, that a self-check fails, and that
+//! the signing policy has changed.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api::answer::Answer;
 use api::view::SigningPolicyView;
 use local::json_file::JsonFile;
 use net::cluster_time::system_time_ms;
@@ -12,6 +15,7 @@ use notify::{Kind, Notification, Sink};
 use serde::{Deserialize, Serialize};
 
 use crate::ValidatorPart;
+use crate::self_checks::Answers;
 use crate::statements::Progress;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,8 +23,11 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// What the hooks have been sent.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Reported {
-    /// The code of the open alert.
+    /// The code of the open alert about statements.
     alert: Option<String>,
+    /// The summary of each open alert of a self-check, by its code.
+    #[serde(default)]
+    self_checks: BTreeMap<String, String>,
     /// The digest of the signing policy.
     policy: Option<String>,
 }
@@ -54,6 +61,39 @@ impl Reported {
         }
         all
     }
+
+    fn update_self_checks(&mut self, name: &str, answers: &Answers) -> Vec<Notification> {
+        let mut all = Vec::new();
+        for (code, answer) in answers {
+            let code = code.name();
+            let change = match answer {
+                Answer::Present(alert) if !self.self_checks.contains_key(code) => {
+                    self.self_checks.insert(code.into(), alert.summary.clone());
+                    Some((Kind::Alert, format!("alert on {name}: {}; {}", alert.summary, alert.hint)))
+                }
+                Answer::Absent => self
+                    .self_checks
+                    .remove(code)
+                    .map(|summary| (Kind::Resolved, format!("resolved on {name}: {summary}"))),
+                Answer::Present(_) | Answer::Unknown => None,
+            };
+            all.extend(
+                change.map(|(kind, text)| Notification::new(kind, system_time_ms(), &text).of_alert(code.to_owned())),
+            );
+        }
+        all
+    }
+
+    fn status(&self, code: &str, progress: &Progress, answers: &Answers) -> AlertStatus {
+        match answers.iter().find(|(other, _)| other.name() == code) {
+            Some((_, Answer::Present(_))) => AlertStatus::Firing,
+            Some((_, Answer::Absent)) => AlertStatus::Ended,
+            Some((_, Answer::Unknown)) => AlertStatus::Unknown,
+            None if !progress.has_result => AlertStatus::Unknown,
+            None if self.alert.as_deref() == Some(code) => AlertStatus::Firing,
+            None => AlertStatus::Ended,
+        }
+    }
 }
 
 /// Never returns.
@@ -62,11 +102,9 @@ pub(crate) async fn run(name: String, part: Arc<ValidatorPart>, file: Option<Pat
     loop {
         let progress = part.progress.borrow().clone();
         reported.update(&name, &progress, part.signer.active_policy()).into_iter().for_each(|one| sink.send(one));
-        sink.review_paused_alerts(|code| match &reported.alert {
-            _ if !progress.has_result => AlertStatus::Unknown,
-            Some(open) if open == code => AlertStatus::Firing,
-            Some(_) | None => AlertStatus::Ended,
-        });
+        let answers = part.self_checks();
+        reported.update_self_checks(&name, &answers).into_iter().for_each(|one| sink.send(one));
+        sink.review_paused_alerts(|code| reported.status(code, &progress, &answers));
 
         sink.store().await;
         file.store(&reported).await;
@@ -80,6 +118,19 @@ mod tests {
     use kernel::RoundId;
 
     use super::*;
+
+    #[test]
+    fn a_failed_self_check_is_sent_once_and_gets_its_end() {
+        let mut reported = Reported::default();
+        let mut kinds = |is_file_gone| {
+            let sent = reported.update_self_checks("v", &crate::self_checks::answers(is_file_gone, None));
+            sent.into_iter().map(|one| one.kind).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            [false, true, true, false].map(&mut kinds),
+            [vec![], vec![Kind::Alert], vec![], vec![Kind::Resolved]]
+        );
+    }
 
     #[test]
     fn an_alert_ends_only_with_a_checked_round_and_a_policy_is_reported_when_it_changes() {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api::directory::Directory;
+use api::directory::{Directory, ValidatorEntry};
 use api::problem::Problem;
 use api::view::{Check, Status, ValidatorStatus, nonzero_round};
 use axum::Json;
@@ -15,6 +15,7 @@ use rest::{Answer, App, RoleApi, Routes};
 use tokio::sync::watch;
 
 use crate::metrics;
+use crate::self_checks::{self, LatestReach};
 use crate::signer::Signer;
 use crate::statements::Progress;
 use crate::super_streams::ValidatorView;
@@ -26,6 +27,21 @@ pub struct ValidatorPart {
     pub signer: Signer,
     pub records: RecordsPart,
     pub progress: watch::Receiver<Progress>,
+    pub reach: LatestReach,
+}
+
+impl ValidatorPart {
+    pub(crate) fn self_checks(&self) -> self_checks::Answers {
+        let is_file_gone = self.records.stores().is_some_and(|stores| stores.is_file_gone());
+        self_checks::answers(is_file_gone, self.reach.borrow().as_ref())
+    }
+
+    fn unreachable_peers(&self) -> Vec<ValidatorEntry> {
+        let peers = self.reach.borrow().clone().into_iter().flat_map(|reach| reach.unreachable);
+        peers
+            .map(|peer| ValidatorEntry { node: peer.node.to_string(), name: peer.name, address: peer.address })
+            .collect()
+    }
 }
 
 impl RoleApi for ValidatorPart {
@@ -52,12 +68,14 @@ impl RoleApi for ValidatorPart {
     fn status(self: Arc<Self>, _: &App, common: Status, _: Addresses) -> Answer<'_, Response> {
         let view = self.view.borrow();
         let progress = self.progress.borrow().clone();
+        let of_self_checks = self.self_checks().into_iter().filter_map(|(_, answer)| answer.facts());
         let validator = ValidatorStatus {
             connected_to: view.supers.clone(),
             refused: view.refused.clone(),
             checked_round: nonzero_round(progress.checked),
             signing_policy: self.signer.active_policy(),
-            alerts: progress.alert.into_iter().collect(),
+            unreachable: self.unreachable_peers(),
+            alerts: progress.alert.into_iter().chain(of_self_checks).collect(),
         };
 
         let status = Status {

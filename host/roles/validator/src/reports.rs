@@ -1,4 +1,4 @@
-//! What a validator reports to a super about its stored records, beside the work on batches.
+//! What a validator reports to a super about its stored records and its self-checks, beside the work on batches.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,6 +11,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 use wire::pb;
 use wire::records::{FromValidator, write_validator_message};
+
+use crate::self_checks::LatestReach;
 
 /// Time between two looks at the stores. Only a change is reported.
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
@@ -26,6 +28,7 @@ pub(crate) struct Reports {
     /// The data folder; `None` if the validator stores nothing there.
     pub(crate) folder: Option<PathBuf>,
     pub(crate) cluster: ClusterId,
+    pub(crate) reach: LatestReach,
     /// The signed directory that came with the latest import.
     pub(crate) imported_keys: watch::Receiver<Option<Vec<u8>>>,
 }
@@ -34,7 +37,8 @@ impl Reports {
     /// Sends reports until the stream ends.
     pub(crate) async fn run(self) {
         let disk = report_disk(self.stores.clone(), self.out.clone());
-        tokio::join!(disk, self.report_records());
+        let self_checks = report_self_checks(self.stores.clone(), self.reach.clone(), self.out.clone());
+        tokio::join!(disk, self_checks, self.report_records());
     }
 
     async fn report_records(mut self) {
@@ -86,5 +90,23 @@ async fn report_disk(stores: RecordStores, out: mpsc::Sender<pb::FromValidator>)
             reported = is_low;
         }
         sleep(DISK_INTERVAL).await;
+    }
+}
+
+/// Reports the result of each self-check when it is known, and when it changes.
+async fn report_self_checks(stores: RecordStores, reach: LatestReach, out: mpsc::Sender<pb::FromValidator>) {
+    let mut reported = Vec::new();
+    while !out.is_closed() {
+        let mut results = vec![FromValidator::FileGone(stores.is_file_gone())];
+        let unreachable = reach.borrow().as_ref().map(|it| it.unreachable.iter().map(|peer| peer.node).collect());
+        results.extend(unreachable.map(FromValidator::Unreachable));
+
+        for result in &results {
+            if !reported.contains(result) {
+                let _closed = out.send(write_validator_message(result)).await;
+            }
+        }
+        reported = results;
+        sleep(REPORT_INTERVAL).await;
     }
 }

@@ -33,7 +33,7 @@ use kernel::policies::interface::WasiAnswers;
 use kernel::policies::interface::{LimitSettings, Policy as _, Slot};
 use kernel::records::attempts::LostAttempts;
 use kernel::records::order::{Batch, BatchContents};
-use kernel::records::validators::{Evidence, Validators};
+use kernel::records::validators::{Evidence, Validator, Validators};
 use kernel::records::witness::Witness;
 use kernel::{ClusterId, Digest, LogIndex, NodeId};
 use net::keys::NodeKey;
@@ -286,6 +286,14 @@ impl Signer {
             all.len() < before
         });
         self.notify_changed();
+    }
+
+    /// The other validators of the set, and the quorum; `None` until a leader has sent a set with this validator.
+    pub(crate) fn peers(&self) -> Option<(Vec<Validator>, usize)> {
+        let node = self.inner.key.id();
+        let state = self.lock();
+        let others = state.validators.set.iter().filter(|row| row.node != node);
+        state.validators.get(&node).map(|_| (others.cloned().collect(), state.quorum))
     }
 
     /// The policy of new batches; `None` until a leader has named one.

@@ -36,6 +36,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 
 use crate::connections::ValidatorConnections;
+use crate::self_checks::{self, LatestReach};
 use crate::signer::{Signer, ValidatorFaults};
 use crate::statements::{Progress, StatementSigner};
 use crate::super_streams::{SuperStreams, ValidatorView};
@@ -77,16 +78,21 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
 
     let cache = base.cache_folder().map(|folder| compiler::cache(folder, &base.key));
     let engine = compiler::engine(options.compiler, cache)?;
+    let connections = ValidatorConnections::new(dialer.clone());
     let (signer, persisting) = Signer::new(
         base.key.clone(),
         cluster.clone(),
         Arc::clone(stores.current()),
         engine.clone(),
-        ValidatorConnections::new(dialer.clone()),
+        connections.clone(),
         options.faults,
         feed.clone(),
     );
     base.tasks.spawn_dependency("persisting batches", infallible(persisting));
+
+    let (latest_reach, reach) = watch::channel(None);
+    let probing = self_checks::watch_peers(signer.clone(), connections, latest_reach);
+    base.tasks.spawn("probing the other validators", infallible(run_until(base.tasks.draining(), probing)));
 
     let view = watch::Sender::new(ValidatorView::default());
     let supers = server::watch_supers(&dialer.known, Some(view.subscribe()), &base.tasks);
@@ -96,14 +102,14 @@ async fn start_validator(base: Base, options: ValidatorOptions) -> anyhow::Resul
 
     let records = startup.start_records(feed);
     let progress = startup.start_statements(engine);
-    startup.connect_to_supers();
+    startup.connect_to_supers(reach.clone());
     startup.serve(listener)?;
     startup.ask_to_join(grpc);
 
     let Startup { cluster, signer, view, .. } = startup;
     let events = Events::starting_at(system_time_ms());
     records.publish_events(events.clone(), &base.tasks);
-    let part = Arc::new(ValidatorPart { view: view.subscribe(), signer, records, progress });
+    let part = Arc::new(ValidatorPart { view: view.subscribe(), signer, records, progress, reach });
     if let Some(sink) = base.options.notifications.clone() {
         let file = folder.map(|folder| folder.join(NOTIFIED_FILE));
         let notifying = crate::notify::run(config.name.clone(), Arc::clone(&part), file, sink);
@@ -230,7 +236,7 @@ impl Startup<'_> {
     }
 
     /// Announces this node to the supers, refreshes their directory, and opens the streams on which batches arrive.
-    fn connect_to_supers(&self) {
+    fn connect_to_supers(&self, reach: LatestReach) {
         let Base { config, tasks, rest_address, .. } = self.base;
         let info = announce::own_info(config.role, &config.name, *rest_address);
         let supers = self.supers.clone();
@@ -259,6 +265,7 @@ impl Startup<'_> {
             supers: self.supers.clone(),
             directory_cache: self.directory_cache.clone(),
             view: self.view.clone(),
+            reach,
             handshake_lock: Arc::default(),
         };
         tasks.spawn("streams to supers", infallible(streams.run(tasks.draining())));

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use wire::rejection::RecordRejection;
 
+use crate::self_checks::LatestReach;
 use crate::signer::Signer;
 
 mod stream;
@@ -116,6 +117,8 @@ pub struct SuperStreams {
     pub directory_cache: DirectoryCache,
     /// The validator's status.
     pub view: watch::Sender<ValidatorView>,
+    /// Which of the other validators answer.
+    pub reach: LatestReach,
     /// Allows one handshake at a time, because the first welcome decides which attempts a validator with a new signature
     /// table must not sign.
     pub handshake_lock: Arc<tokio::sync::Mutex<()>>,

@@ -2645,6 +2645,9 @@ pub mod bulletin {
         /// Whether the author knows more about this problem than the leader.
         #[prost(bool, tag = "5")]
         pub is_first_hand: bool,
+        /// The hint with its actions, as `hint_parts` in the API's JSON; may be empty.
+        #[prost(string, tag = "6")]
+        pub hint_parts: ::prost::alloc::string::String,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Member {
@@ -3251,6 +3254,18 @@ pub mod from_validator {
         /// Whether the validator needs more disk space, after a change. A stream begins with `false`.
         #[prost(bool, optional, tag = "4")]
         pub disk_low: ::core::option::Option<bool>,
+        /// Whether the validator's file of records was deleted or replaced: at the start of a stream, and after a change.
+        #[prost(bool, optional, tag = "5")]
+        pub file_gone: ::core::option::Option<bool>,
+        /// The other validators that it cannot reach: once it has tried them, and after a change.
+        #[prost(message, optional, tag = "6")]
+        pub unreachable: ::core::option::Option<Unreachable>,
+    }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Unreachable {
+        /// Keys of 32 bytes.
+        #[prost(bytes = "vec", repeated, tag = "1")]
+        pub validators: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unsealed {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::base::limits::OPEN_BATCHES;
+use kernel::base::limits::{OPEN_BATCHES, VALIDATORS};
 use kernel::policies::interface::LimitSettings;
 use kernel::policies::interface::WasiAnswers;
 use kernel::records::attempts::LostAttempts;
@@ -13,12 +13,13 @@ use kernel::records::order::Batch;
 use kernel::records::seal::Seal;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::validators::{Evidence, Validators};
-use kernel::{Digest, FeatureLevel, LogIndex};
+use kernel::{Digest, FeatureLevel, LogIndex, NodeId};
 
 use super::{
     OpenBatch, TEXT_BYTES, check_error, check_name, decode, encode, read_digest, read_holdings, read_rejection,
     write_holdings,
 };
+use crate::bulletin::read_key;
 use crate::message::Malformed;
 use crate::pb;
 use crate::rejection::RecordRejection;
@@ -70,6 +71,10 @@ pub enum FromValidator {
     EarlierDirectory(Vec<u8>),
     /// Whether the validator needs more disk space.
     DiskLow(bool),
+    /// Whether the validator's file of records was deleted or replaced.
+    FileGone(bool),
+    /// The other validators that it cannot reach.
+    Unreachable(BTreeSet<NodeId>),
 }
 
 /// The first message of a validator's stream.
@@ -162,7 +167,7 @@ fn read_lost(last_batch: u64, open: Option<Vec<u8>>) -> Result<LostAttempts, Mal
 }
 
 pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
-    use pb::from_validator::{Able, Alive, Hello, Unsealed, What};
+    use pb::from_validator::{Able, Alive, Hello, Unreachable, Unsealed, What};
 
     let what = match from {
         FromValidator::Hello(hello) => What::Hello(Hello {
@@ -190,6 +195,11 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
             What::Alive(Alive { earlier_directory: Some(envelope.clone()), ..Alive::default() })
         }
         FromValidator::DiskLow(is_low) => What::Alive(Alive { disk_low: Some(*is_low), ..Alive::default() }),
+        FromValidator::FileGone(is_gone) => What::Alive(Alive { file_gone: Some(*is_gone), ..Alive::default() }),
+        FromValidator::Unreachable(nodes) => {
+            let validators = nodes.iter().map(|node| node.0.to_vec()).collect();
+            What::Alive(Alive { unreachable: Some(Unreachable { validators }), ..Alive::default() })
+        }
         FromValidator::Unsealed(UnsealedBatch { batch, attempt, reason, codes }) => {
             let unsealed = Unsealed {
                 batch: *batch,
@@ -232,6 +242,14 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
         What::Alive(Alive { holdings: Some(holdings), .. }) => FromValidator::Holdings(read_holdings(&holdings)?),
         What::Alive(Alive { earlier_directory: Some(envelope), .. }) => FromValidator::EarlierDirectory(envelope),
         What::Alive(Alive { disk_low: Some(is_low), .. }) => FromValidator::DiskLow(is_low),
+        What::Alive(Alive { file_gone: Some(is_gone), .. }) => FromValidator::FileGone(is_gone),
+        What::Alive(Alive { unreachable: Some(unreachable), .. }) => {
+            if unreachable.validators.len() > VALIDATORS {
+                return Err(Malformed("too many unreachable validators"));
+            }
+            let nodes = unreachable.validators.iter().map(|key| read_key(key));
+            FromValidator::Unreachable(nodes.collect::<Result<_, _>>()?)
+        }
         What::Alive(Alive { unsealed: None, .. }) => FromValidator::Alive,
         What::Alive(Alive { unsealed: Some(unsealed), .. }) => {
             let reason = check_error(unsealed.reason)?;

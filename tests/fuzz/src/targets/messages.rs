@@ -140,6 +140,8 @@ fn fuzz_messages_of_validators() {
         FromValidator::StoredUpTo(LogIndex(300)),
         FromValidator::Holdings(holdings),
         FromValidator::DiskLow(true),
+        FromValidator::FileGone(true),
+        FromValidator::Unreachable([kernel::NodeId([7; 32])].into()),
         FromValidator::EarlierDirectory(b"{}".to_vec()),
         FromValidator::PolicyReadiness { policy, error: Some("too large".into()) },
         FromValidator::Unsealed(UnsealedBatch::new(4, 1, "no quorum".into(), Some(vec![0, 2]))),

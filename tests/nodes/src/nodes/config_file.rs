@@ -82,7 +82,10 @@ async fn run(size: usize, seed: u64) {
         until(node, &what, |state| is_done(state).then_some(())).await;
 
         let now = target(node).await;
-        assert!(now == asked || now == before && file_alerts(node).alerts().count() == 1, "{what}");
+        let found = file_alerts(node);
+        let alerts =
+            found.waiting.len() + usize::from(found.not_applied.is_some()) + usize::from(found.not_loaded.is_some());
+        assert!(now == asked || now == before && alerts == 1, "{what}");
         if now == asked {
             settled_file = files[reached[0]].clone();
         }

@@ -58,7 +58,7 @@ pub(super) fn swap_text(slot: Slot, component: &str, outcome: ProposalResult) ->
         ProposalResult::OverriddenByCluster { .. } => {
             format!("the {slot} policy does not change: the cluster's policy applies")
         }
-        ProposalResult::Waiting(waiting) => waiting.alert().summary,
+        ProposalResult::Waiting(waiting) => waiting.to_string(),
         ProposalResult::Scheduled(new) => format!(
             "the {slot} policy {} decides from round {} on ({}){}. No ping is lost, and no stream is closed{}",
             new.name,

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use api::directory::Directory;
+use api::directory::{Directory, ValidatorEntry};
 use api::problem::Code;
-use api::view::{Alert, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, StateView, Status};
+use api::view::{Alert, AlertCode, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, StateView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -191,9 +191,8 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.extend(
             validator.signing_policy.map(|policy| Finding::ok("policy", format!("it signs records by {policy}"))),
         );
-        findings.extend(
-            validator.alerts.into_iter().map(|alert| Finding::problem("statements", alert.summary, alert.hint)),
-        );
+        findings.extend(validator.unreachable.iter().map(unreachable_validator));
+        findings.extend(validator.alerts.into_iter().map(validator_problem));
     }
 
     let alerts = status.group.into_iter().flat_map(|group| group.alerts);
@@ -206,6 +205,21 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         findings.push(Finding::warning("version", detail, "restart the node to complete its upgrade"));
     }
     Some(findings)
+}
+
+fn unreachable_validator(ValidatorEntry { node, name, address }: &ValidatorEntry) -> Finding {
+    let name = if name.is_empty() { node } else { name };
+    let hint = "if it is down, start it. If it runs, check the firewalls and routes between the two machines";
+    Finding::warning("validators", format!("the validator {name} at {address} cannot be reached"), hint)
+}
+
+fn validator_problem(alert: Alert) -> Finding {
+    let check = match AlertCode::parse(&alert.code) {
+        Some(AlertCode::ValidatorUnreachable) => "validators",
+        Some(AlertCode::ValidatorFileGone) => "files",
+        Some(_) | None => "statements",
+    };
+    Finding::problem(check, alert.summary, alert.hint)
 }
 
 /// Checks the policies and settings of a running super.

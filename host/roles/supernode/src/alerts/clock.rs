@@ -1,11 +1,10 @@
-//! The alerts about time. Each hint names the clock that is wrong, as far as the supers can know it.
+//! The alerts about time.
 
-use api::view::{Alert, AlertCode};
 use kernel::Meta;
-use kernel::base::format::format_duration;
 use kernel::time::clock::OwnClock;
 
-use super::Findings;
+use super::Health;
+use crate::findings::Answer;
 
 /// What the supers know about the cluster's time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,56 +36,38 @@ impl TimeHealth {
         };
         Self { clocks, jump_ms: meta.large_jump_ms() }
     }
+}
 
-    /// `voters` is the size of the group.
-    pub(super) fn findings(&self, clock: OwnClock, voters: usize) -> Findings {
-        let mut findings = Findings::default();
-        findings.extend(clock.off_ms().map(|off_ms| self.clock_off(off_ms, voters)));
-        findings.rule_out_others(AlertCode::ClockOff, clock != OwnClock::Unknown);
+pub(super) struct WrongClock {
+    pub off_ms: i64,
+    pub clocks: Clocks,
+    pub voters: usize,
+}
 
-        // In a group, several clocks have confirmed the jump.
-        findings.report_all(AlertCode::TimeJumped, self.jump_ms.filter(|_| voters == 1).map(time_jumped));
-        findings
-    }
-
-    fn clock_off(&self, off_ms: i64, voters: usize) -> Alert {
-        const REWIND: &str = "`pingward cluster time rewind TIME` with the current time takes it back";
-        let direction = if off_ms < 0 { "behind" } else { "ahead of" };
-        let off = format_duration(off_ms.unsigned_abs());
-
-        let hint = match self.clocks {
-            Clocks::Behind(_) if voters == 1 => format!(
-                "if `date -u` shows the right time, the cluster's time is wrong: {REWIND}; otherwise set the clock, \
-                 and synchronise it with NTP"
-            ),
-            Clocks::Behind(ms) => {
-                format!("the cluster's time is wrong, {} ahead of most supers' clocks: {REWIND}", format_duration(ms))
-            }
-            Clocks::Agree if voters > 1 => "this machine's clock is wrong, because most supers agree with the \
-                                            cluster's time: set it, and synchronise it with NTP"
-                .into(),
-            Clocks::Agree | Clocks::Undecided => "no majority of the supers confirms either time: check `date -u` on \
-                                                  each super, and set the wrong clocks"
-                .into(),
-        };
-
-        AlertCode::ClockOff.alert(format!("this machine's clock is {off} {direction} the cluster's time"), hint)
+pub(super) fn clock_off(health: &Health) -> Answer<WrongClock> {
+    match health.clock.off_ms() {
+        Some(off_ms) => Answer::Present(WrongClock { off_ms, clocks: health.time.clocks, voters: health.voters().0 }),
+        None => Answer::absent_if(health.clock != OwnClock::Unknown),
     }
 }
 
-fn time_jumped(jump_ms: i64) -> Alert {
-    let size = format_duration(jump_ms.unsigned_abs());
-    let direction = if jump_ms < 0 { "back" } else { "forward" };
-    AlertCode::TimeJumped.alert(
-        format!("the cluster's time jumped {direction} by {size}, after a downtime or a change of the super's clock"),
-        "if `date -u` shows the right time, `pingward cluster time confirm` ends this alert; otherwise set the clock, \
-         and the cluster's time follows it",
-    )
+/// The size of a jump of the cluster's time, ms.
+pub(super) struct TimeJump(pub i64);
+
+pub(super) fn time_jumped(health: &Health) -> Answer<TimeJump> {
+    // In a group, several clocks have confirmed the jump.
+    Answer::of(health.time.jump_ms.filter(|_| health.voters().0 == 1).map(TimeJump))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::alerts::condition::tests::member;
+
+    fn alerts(time: TimeHealth, clock: OwnClock, voters: u8) -> Vec<api::view::Alert> {
+        let members = (1..=voters).map(|number| member(number, Some(true))).collect();
+        Health { time, clock, members, ..Health::default() }.alerts()
+    }
 
     #[test]
     fn the_hint_names_the_clock_that_is_wrong() {
@@ -96,8 +77,7 @@ mod tests {
             (Clocks::Behind(7_200_000), 1, "if `date -u` shows the right time, the cluster's time is wrong"),
             (Clocks::Undecided, 2, "no majority"),
         ] {
-            let alerts =
-                TimeHealth { clocks, jump_ms: None }.findings(OwnClock::Off(-7_200_000), voters).alerts().to_vec();
+            let alerts = alerts(TimeHealth { clocks, jump_ms: None }, OwnClock::Off(-7_200_000), voters);
             assert!(alerts.len() == 1 && alerts[0].hint.starts_with(start), "{alerts:?}");
         }
     }
@@ -105,9 +85,9 @@ mod tests {
     #[test]
     fn only_a_single_super_reports_a_jump_and_does_so_in_both_directions() {
         for (jump_ms, text) in [(7_200_000, "forward by 2 h"), (-7_200_000, "back by 2 h")] {
-            let health = TimeHealth { clocks: Clocks::Agree, jump_ms: Some(jump_ms) };
-            assert!(health.findings(OwnClock::Right, 1).alerts()[0].summary.contains(text));
-            assert!(health.findings(OwnClock::Right, 3).alerts().is_empty());
+            let time = TimeHealth { clocks: Clocks::Agree, jump_ms: Some(jump_ms) };
+            assert!(alerts(time, OwnClock::Right, 1)[0].summary.contains(text));
+            assert!(alerts(time, OwnClock::Right, 3).is_empty());
         }
     }
 }

@@ -4,13 +4,27 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::view::{AlertCode, AlertScope, ClusterAlert, ClusterAlerts};
+use api::action::Hint;
+use api::view::{Alert, AlertCode, AlertScope, ClusterAlert, ClusterAlerts};
 use kernel::NodeId;
 use raft::Member;
 use wire::bulletin::{Bulletin, SharedAlert};
 
 /// What tells problems apart: the code, the subject, and for an alert of each super its summary and hint.
 type Key<'a> = (&'a str, &'a str, Option<(&'a str, &'a str)>);
+
+pub(super) fn share(Alert { code, about, summary, hint, hint_parts, is_first_hand, .. }: Alert) -> SharedAlert {
+    let hint_parts = hint_parts.as_ref().map(api::view::to_json_text).unwrap_or_default();
+    SharedAlert { code: code.into(), about, summary, hint, hint_parts, is_first_hand }
+}
+
+/// Only the text of a hint was made plain, so the parts and their commands must spell that text. Otherwise the text stands
+/// alone, as it does for a super of an earlier release.
+fn read_parts(alert: &SharedAlert) -> Option<Hint> {
+    let parts: Hint = serde_json::from_str(&alert.hint_parts).ok()?;
+    let has_its_commands = parts.actions().all(|action| alert.hint.contains(&action.to_string()));
+    (has_its_commands && parts.to_string() == alert.hint).then_some(parts)
+}
 
 /// `node` and `own_name` are those of this super, which may be no member. `fresh` has the bulletins by author.
 pub(super) fn merge(
@@ -31,9 +45,14 @@ pub(super) fn merge(
     let mut problems: BTreeMap<Key<'_>, ClusterAlert> = BTreeMap::new();
     for (position, (name, bulletin)) in authors.iter().enumerate() {
         for alert in &bulletin.alerts {
-            let SharedAlert { code, about, summary, hint, is_first_hand } = alert;
-            let shown =
-                ClusterAlert { code: code.clone(), summary: summary.clone(), hint: hint.clone(), supers: Vec::new() };
+            let SharedAlert { code, about, summary, hint, is_first_hand, .. } = alert;
+            let shown = ClusterAlert {
+                code: code.clone(),
+                summary: summary.clone(),
+                hint: hint.clone(),
+                hint_parts: read_parts(alert),
+                supers: Vec::new(),
+            };
             if !AlertCode::parse(code).is_some_and(|code| code.scope() == AlertScope::Cluster) {
                 problems.entry((code, about, Some((summary, hint)))).or_insert(shown).supers.push(name.to_string());
                 continue;
@@ -75,6 +94,7 @@ mod tests {
             about: about.to_string(),
             summary: summary.to_string(),
             hint: String::new(),
+            hint_parts: String::new(),
             is_first_hand: summary.contains("own file"),
         });
         Arc::new(Bulletin { leading_term: leads.then_some(Term(1)), alerts: alerts.collect(), ..Bulletin::default() })
@@ -132,6 +152,14 @@ mod tests {
             !merge(NodeId([1; 32]), "own", &[member(1, None)], &BTreeMap::new()).own_view_only,
             "it is the only super"
         );
+    }
+
+    #[test]
+    fn the_actions_of_a_hint_reach_the_other_supers_if_they_match_its_text() {
+        let alert = AlertCode::NoRounds.alert("", api::hint!["run ", api::action::ActionKind::Doctor]);
+        let shared = share(alert.clone());
+        assert!(alert.hint_parts.is_some() && read_parts(&shared) == alert.hint_parts);
+        assert_eq!(read_parts(&SharedAlert { hint: "wait".into(), ..shared }), None);
     }
 
     #[test]

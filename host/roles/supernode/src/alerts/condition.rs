@@ -1,27 +1,35 @@
-//! The cluster's condition at one moment, and the problems that it shows.
+//! The cluster's condition at one moment: the facts that alerts, metrics and the status read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, HeldMember};
 use kernel::history_reach::Reach;
 use kernel::policies::interface::Slot;
+use kernel::records::validators::Validator;
 use kernel::time::clock::OwnClock;
 use kernel::{NodeId, RoundId};
 use notify::delivery::HookState;
-use raft::{DistantMember, Member};
+use raft::{DistantMember, Exclusion, Member};
 use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
+use super::expiry::{ExpiringCertificate, ExpiringToken};
 use super::forgeries::SuperForgeries;
-use super::{Attention, Leader, history, hooks};
+use super::hold::PayoutHold;
+use super::outages::OutageFacts;
+use super::supers::LostMajority;
+use super::{Attention, Leader, table};
 use crate::checks::problems::CheckHealth;
-use crate::findings::Findings;
-use crate::other_cluster::OtherCluster;
+use crate::findings::{Answer, Answers};
+use crate::other_cluster::ExpectedCluster;
 use crate::policy_manager::FileAlerts;
-use crate::refused_members::SilentFollowers;
+use crate::records::hub::SelfChecks;
+use crate::refused_members::{SilentFollowers, WaitingMembers};
+use crate::rounds::link_watch::LinkTrouble;
+use crate::rounds::load_watch::Overload;
 
 /// The cluster's condition at one moment, as one super knows it.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +41,7 @@ pub struct Health {
     pub distant_member: Option<DistantMember>,
     /// Whether this process knows its round trip to each other voter.
     pub has_measured_voters: bool,
-    pub overload: Findings,
+    pub overload: Answer<Overload>,
     /// The leader; `None` if there is none, or if it does not answer.
     pub leader: Option<NodeId>,
     /// Whether this super leads.
@@ -48,6 +56,10 @@ pub struct Health {
     pub validators: Vec<(String, bool)>,
     /// The names of those whose key two machines seem to use.
     pub twin_validators: Vec<String>,
+    /// The names of those that this super refuses for their release.
+    pub old_validators: Vec<String>,
+    /// The set again, with the self-checks of those that are connected.
+    pub self_checks: Vec<(Validator, Option<SelfChecks>)>,
     /// The number of validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
     pub leaders_validators: Option<usize>,
     /// Whether this super votes, and any super has a quorum of validators.
@@ -74,19 +86,18 @@ pub struct Health {
     /// What the supers know about the cluster's time.
     pub time: TimeHealth,
     /// Why payouts wait for an admin.
-    pub payout_hold: Option<Alert>,
-    pub other_cluster: Option<Alert>,
+    pub payout_hold: Option<PayoutHold>,
+    pub other_cluster: Option<ExpectedCluster>,
     /// Whether a member that is not from a list answered in the last round.
     pub has_answering_follower: bool,
     pub silent_followers: SilentFollowers,
     /// Slots whose changes of standing are paused until an operator approves them.
     pub held_slots: Vec<Slot>,
-    /// The nodes whose moves are held, in words; empty if none is known.
-    pub held_nodes: String,
+    /// The first of the members whose moves are held, and the number of all.
+    pub held_members: (Vec<HeldMember>, usize),
     /// Number of suspect rounds in a row; `None` while they are too few to ask the operator.
     pub suspect_rounds: Option<SuspectRounds>,
-    /// One alert for each outage of many members.
-    pub large_outages: Vec<Alert>,
+    pub large_outages: Vec<OutageFacts>,
     /// Active and scheduled policies that a super or validator cannot run.
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.
@@ -99,14 +110,10 @@ pub struct Health {
     pub diverged: i64,
     /// Whether this super has found that the states differ, and that none has a majority.
     pub is_disputed: bool,
-    /// Whether this super is excluded, because its state differs from that of the majority.
-    pub has_wrong_state: bool,
-    /// Why this super is excluded from its group, with the cure.
-    pub exclusion: Option<String>,
-    /// The number of members that are refused, and the alert about them.
-    pub refused_members: Option<(usize, Alert)>,
-    /// One alert for each path of this super's link that is in doubt.
-    pub doubted_paths: Findings,
+    /// Why this super is excluded from its group.
+    pub exclusion: Option<Exclusion>,
+    pub refused_members: Option<WaitingMembers>,
+    pub doubted_paths: Answers<LinkTrouble>,
     /// Time since an operator last accepted the missing nodes.
     pub accepted_ago: Option<Duration>,
     pub checks: CheckHealth,
@@ -114,8 +121,8 @@ pub struct Health {
     pub history: Option<Reach>,
     /// Whether this super can tell if the limit of its history is too low.
     pub is_history_judged: bool,
-    pub expiring_certificate: Option<Alert>,
-    pub expiring_tokens: Vec<Alert>,
+    pub expiring_certificate: Option<ExpiringCertificate>,
+    pub expiring_tokens: Vec<ExpiringToken>,
     /// The kind of each hook, and how its deliveries go.
     pub hooks: Vec<(&'static str, HookState)>,
 }
@@ -133,12 +140,11 @@ impl Health {
         self.validators.iter().filter(|(_, is_connected)| *is_connected).count()
     }
 
-    /// Describes the loss of the majority, if fewer supers answer than are needed.
-    pub fn lost_majority(&self) -> Option<String> {
-        let (all, answer) = self.voters();
+    pub fn lost_majority(&self) -> Option<LostMajority> {
+        let (voters, answering) = self.voters();
         // A super that waits to be added to a group knows no voters.
-        let answer = answer.filter(|answer| all > 0 && *answer <= all / 2)?;
-        Some(format!("{answer} of {all} supers answer, {} are needed", all / 2 + 1))
+        let answering = answering.filter(|answering| voters > 0 && *answering <= voters / 2)?;
+        Some(LostMajority { voters, answering })
     }
 
     /// A leader that is cut off does not count: it sees every other node as lost, while the rest may work.
@@ -152,75 +158,18 @@ impl Health {
         }
     }
 
-    /// All problems that exist now.
+    /// The number of supers whose state is known to be wrong or in doubt.
+    pub fn diverged_supers(&self) -> i64 {
+        self.diverged.max(self.excluded_supers())
+    }
+
+    pub(super) fn excluded_supers(&self) -> i64 {
+        self.members.iter().map(|member| i64::from(member.diverged)).sum()
+    }
+
+    /// All problems that exist now, ordered by their codes' names.
     pub fn alerts(&self) -> Vec<Alert> {
-        self.findings(&Attention::default()).alerts().to_vec()
-    }
-
-    /// The answers of all sources.
-    pub(super) fn findings(&self, attention: &Attention) -> Findings {
-        let mut all = Findings::default();
-        self.push_super_alerts(&mut all);
-        self.push_group_alerts(&mut all, attention);
-        all.extend(self.divergence_alerts());
-        // The supers compare their states in each round, and a dispute stops the rounds.
-        all.rule_out_others(AlertCode::StateDiverged, attention.has_leader_settled_round());
-        // A super that has restarted learns of another's exclusion only from that one.
-        for member in self.members.iter().filter(|member| member.reachable != Some(true)) {
-            all.note_unknown(AlertCode::StateDiverged, member.replica);
-        }
-        all.report_all(AlertCode::ForgedCommand, self.forgeries.iter().filter_map(SuperForgeries::alert));
-        self.push_validator_alerts(&mut all, attention);
-        all.merge(&self.time.findings(self.clock, self.voters().0));
-        self.push_approval_alerts(&mut all);
-
-        all.report_all(AlertCode::LargeOutage, self.large_outages.iter().cloned());
-        all.merge(&self.decision_findings());
-        all.merge(&self.doubted_paths);
-        self.push_avoided_alert(&mut all, attention);
-        all.extend(self.refused_members.iter().map(|(_, alert)| alert.clone()));
-        all.rule_out_others(AlertCode::MembersRefused, attention.retries.is_over());
-        all.extend(self.other_cluster.clone());
-        all.rule_out_others(
-            AlertCode::OtherCluster,
-            OtherCluster::is_complete(attention.time, self.has_answering_follower),
-        );
-
-        all.merge(&self.config_files.findings());
-        all.merge(&self.checks.findings());
-        all.extend(self.history.as_ref().and_then(history::alert));
-        all.rule_out_others(AlertCode::HistoryShort, self.is_history_judged);
-        all.report_all(AlertCode::TokenExpiring, self.expiring_tokens.iter().cloned());
-        // The sender of notifications raises this alert for the moment in which it loses events.
-        all.rule_out_others(AlertCode::ChangesLost, true);
-
-        // The sources above rely on the state. A super that waits to be added to a group has none that could be old.
-        if !attention.is_steady() {
-            all.doubt_absences();
-            all.rule_out_others(AlertCode::ConfigNotLoaded, self.members.is_empty());
-        }
-        all.rule_out_others(AlertCode::NoMajority, self.leadership() != Leader::Unknown);
-        all.report_all(AlertCode::CertificateExpiring, self.expiring_certificate.clone());
-        all.merge(&hooks::findings(&self.hooks));
-        all
-    }
-
-    /// Adds the alerts about decisions that wait for an operator.
-    fn push_approval_alerts(&self, all: &mut Findings) {
-        all.report_all(AlertCode::RestoreUnconfirmed, self.payout_hold.clone());
-
-        all.rule_out_others(AlertCode::MovesHeld, true);
-        for slot in &self.held_slots {
-            let hint = format!(
-                "`pingward policy accept {slot}` approves them, up to the guardrails' limit, and with --dry-run lists them; if a new policy is the cause, \
-                 `pingward policy rollback {slot}` restores the previous one, and `pingward bans lift --policy DIGEST` \
-                 ends its bans"
-            );
-            let nodes = if self.held_nodes.is_empty() { String::new() } else { format!(": {}", self.held_nodes) };
-            let summary = format!("changes of standing by the {slot} policy wait for an operator's approval{nodes}");
-            let alert = AlertCode::MovesHeld.alert(summary, hint);
-            all.push(alert.about(slot).label("slot", slot));
-        }
+        table::findings(self, &Attention::default()).values().flat_map(Answers::present).cloned().collect()
     }
 }
 
@@ -287,17 +236,17 @@ pub(super) mod tests {
         assert!(health.alerts()[0].summary.contains("super-3 at 10.0.0.3:7001"), "{:?}", health.alerts());
 
         health.diverged = 1;
-        assert_eq!(codes(&health), ["super_silent", "state_diverged"]);
+        assert_eq!(codes(&health), ["state_diverged", "super_silent"]);
 
         health.diverged = 0;
         health.members[1].reachable = Some(false);
         health.settled_ago = Duration::from_secs(60);
         assert_eq!(
             codes(&health),
-            ["super_silent", "super_silent", "no_majority"],
+            ["no_majority", "super_silent", "super_silent"],
             "late rounds are not reported in addition"
         );
-        assert!(health.alerts()[2].summary.starts_with("1 of 3 supers answer, 2 are needed"), "{:?}", health.alerts());
+        assert!(health.alerts()[0].summary.starts_with("1 of 3 supers answer, 2 are needed"), "{:?}", health.alerts());
 
         let late = Health { settled_ago: Duration::from_secs(60), ..healthy() };
         assert_eq!(codes(&late), ["no_rounds"]);
@@ -351,10 +300,12 @@ pub(super) mod tests {
 
     #[test]
     fn an_excluded_super_has_one_alert() {
-        let excluded = Health { exclusion: Some("empty its data_dir".into()), ..Health::default() };
-        assert_eq!(codes(&excluded), ["super_excluded"]);
-        assert_eq!(excluded.alerts()[0].hint, "empty its data_dir");
-        assert_eq!(codes(&Health { has_wrong_state: true, ..excluded }), ["state_diverged"]);
+        let excluded = |why| Health { exclusion: Some(why), ..Health::default() };
+        let removed = excluded(Exclusion::Removed { at: 1, reason: String::new() });
+        assert_eq!(codes(&removed), ["super_excluded"]);
+        assert!(removed.alerts()[0].hint.ends_with("empty its data_dir"));
+        assert_eq!(codes(&excluded(Exclusion::WrongState { round: 1 })), ["state_diverged"]);
+        assert_eq!(codes(&excluded(Exclusion::FileGone { file: "super.redb".into() })), ["super_file_gone"]);
     }
 
     #[test]

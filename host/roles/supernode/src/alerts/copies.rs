@@ -1,15 +1,13 @@
 //! The alert and the series about the copies of sealed records.
 
-use api::view::{Alert, AlertCode};
 use kernel::State;
-use kernel::base::format::pluralize;
 use kernel::records::copies::{Copies, ValidatorCounts};
 use kernel::records::validators::Validator;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
 
-use super::Findings;
+use crate::findings::{Answer, Answers};
 use crate::metrics::{ByNode, gauge_value};
 
 #[derive(Clone, Debug, Default)]
@@ -24,6 +22,12 @@ pub struct CopiesHealth {
     wanted: usize,
     /// The validators of the set, with their counts if those are known.
     validators: Vec<(Validator, Option<ValidatorCounts>)>,
+}
+
+/// The two degrees of the problem.
+pub(super) enum FewCopies {
+    Scarce { records: u64, wanted: usize, incomplete: Vec<String> },
+    Lost { records: u64 },
 }
 
 impl CopiesHealth {
@@ -43,41 +47,23 @@ impl CopiesHealth {
     }
 
     /// Only the leader raises the alert, but validators report their copies to all supers.
-    pub(super) fn findings(&self, leads: bool) -> Findings {
-        let alert = self.alert();
-        let mut findings = Findings::default();
-        findings.rule_out_others(AlertCode::RecordsFewCopies, !self.is_uncertain && (leads || alert.is_none()));
-        findings.extend(alert.filter(|_| leads));
-        findings
+    pub(super) fn few_copies(&self, leads: bool) -> Answers<FewCopies> {
+        let answer = match self.shortage() {
+            None => Answer::Absent,
+            Some(_) if !leads => Answer::Unknown,
+            Some(shortage) => Answer::Present(shortage),
+        };
+        Answers::from(answer).conclusive_if(!self.is_uncertain)
     }
 
-    /// Scarce and lost records are two degrees of one problem.
-    fn alert(&self) -> Option<Alert> {
-        let records = |count: &u64| pluralize(count, "sealed record", "sealed records");
+    fn shortage(&self) -> Option<FewCopies> {
         if self.lost > 0 {
-            let hint = "add a validator that has them with `pingward validators add`, or give one a backup with `pingward \
-                        record import FILE`; a follower may still have them. If no copy is left, `pingward record \
-                        accept-loss --reason TEXT` ends this alert";
-            let alert = AlertCode::RecordsFewCopies.alert(format!("no validator stores {}", records(&self.lost)), hint);
-            return Some(alert.graded(1, "copies", "none"));
-        }
-        if self.scarce == 0 {
-            return None;
+            return Some(FewCopies::Lost { records: self.lost });
         }
 
         let lacking = self.validators.iter().filter(|(_, counts)| counts.is_some_and(|counts| counts.missing > 0));
-        let lacking: Vec<String> = lacking.map(|(validator, _)| validator.display_name()).collect();
-        let alert = AlertCode::RecordsFewCopies.alert(
-            format!(
-                "fewer than {} validators store {}; incomplete: {}",
-                self.wanted,
-                records(&self.scarce),
-                lacking.join(", ")
-            ),
-            "running validators copy them, so remove and stop none meanwhile; `pingward validators list` shows the \
-             progress. If there is none, read the logs of the incomplete validators",
-        );
-        Some(alert.graded(0, "copies", "few"))
+        let incomplete = lacking.map(|(validator, _)| validator.display_name()).collect();
+        (self.scarce > 0).then_some(FewCopies::Scarce { records: self.scarce, wanted: self.wanted, incomplete })
     }
 
     pub(crate) fn add_to(&self, series: &mut Series) {
@@ -103,6 +89,7 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
+    use crate::alerts::Wording as _;
 
     #[test]
     fn the_alert_names_lost_records_first_and_then_the_incomplete_validators() {
@@ -113,12 +100,15 @@ mod tests {
         };
         let validators = vec![validator("old", 0), validator("new", 7)];
         let complete = CopiesHealth { is_uncertain: false, lost: 0, scarce: 0, wanted: 2, validators };
-        assert_eq!(complete.alert(), None);
+        assert!(complete.shortage().is_none());
 
         let copying = CopiesHealth { scarce: 7, ..complete };
-        assert_eq!(copying.alert().unwrap().summary, "fewer than 2 validators store 7 sealed records; incomplete: new");
+        assert_eq!(
+            copying.shortage().unwrap().alert().summary,
+            "fewer than 2 validators store 7 sealed records; incomplete: new"
+        );
 
-        let lost = CopiesHealth { lost: 1, validators: Vec::new(), ..copying }.alert().unwrap();
+        let lost = CopiesHealth { lost: 1, validators: Vec::new(), ..copying }.shortage().unwrap().alert();
         assert_eq!(lost.summary, "no validator stores 1 sealed record");
         assert!(lost.hint.contains("record import") && lost.hint.contains("record accept-loss"), "{lost:?}");
     }

@@ -3,30 +3,34 @@
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::{Alert, AlertCode, FailureView, shares_silence};
-use kernel::base::format::pluralize;
+use api::view::{FailureView, HeldMember, shares_silence};
 use kernel::policies::interface::Slot;
 use kernel::round::cause;
 use kernel::round::facts::Observation;
 use kernel::{Digest, NodeId, State};
 
-use super::{Findings, Health};
-
-/// The advice for suspect rounds in which most checks fail.
-const FAILED_CHECKS_HINT: &str = "most checks fail at once; `pingward explain NODE` shows why. Check the origin \
-    of the services, and the supers' clocks and firewalls. If the check is wrong, run `pingward policy rollback \
-    check`; if the services are really broken, `pingward rounds accept`";
-
-/// The same advice if most services give no usable reply, which no origin explains.
-const NO_REPLIES_HINT: &str = "most checks get no usable reply; `pingward explain NODE` shows why. Check that the \
-    services run, and the supers' network, clocks and certificate authorities. If the check is wrong, run `pingward \
-    policy rollback check`; if the services are really broken, `pingward rounds accept`";
+use super::Health;
+use crate::findings::{Answer, Answers};
 
 /// A series of suspect rounds that is too long.
 #[derive(Clone, Copy, Debug)]
 pub struct SuspectRounds {
-    count: u32,
-    hint: &'static str,
+    pub(super) count: u32,
+    pub(super) cause: SuspectCause,
+}
+
+/// The likeliest cause of suspect rounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SuspectCause {
+    Overload,
+    FailedChecks,
+    /// Most services give no usable reply, which no origin explains.
+    NoReplies,
+    ChecksOfOneSuper,
+    Disagreement,
+    ChangingLeader,
+    MissingReports,
+    Other,
 }
 
 /// The report of a super or validator that it cannot run a policy.
@@ -46,39 +50,42 @@ pub struct UnreadyPolicy {
 pub struct FailingPolicy {
     pub slot: Slot,
     /// `None` if the fault happened below feature level 7.
-    failure: Option<FailureView>,
+    pub(super) failure: Option<FailureView>,
     /// The setting whose lowered value makes it fail.
-    limit: Option<String>,
+    pub(super) limit: Option<String>,
 }
 
 /// `causes` are those of the last round.
 pub(super) fn suspect_rounds(state: &State, causes: u8) -> Option<SuspectRounds> {
     let count = state.meta.suspect_rounds;
     (u64::from(count) >= state.meta.settings.suspect_rounds)
-        .then(|| SuspectRounds { count, hint: suspect_hint(state, causes) })
+        .then(|| SuspectRounds { count, cause: suspect_cause(state, causes) })
 }
 
-/// The advice for suspect rounds, by the causes of the last one. Slow supers miss nodes, so lag comes first.
-pub(crate) fn suspect_hint(state: &State, causes: u8) -> &'static str {
+/// `causes` are those of the last round. Slow supers miss nodes, so lag comes first.
+pub(crate) fn suspect_cause(state: &State, causes: u8) -> SuspectCause {
     let count = |wanted| state.queued().filter(|(_, member)| state.facts_of(member).observation == wanted).count();
     let silent = count(Observation::NoAnswer) + count(Observation::NotSeen);
 
     if causes & cause::LAG != 0 {
-        "the supers are overloaded. Give their machines more processor time, or make the rounds longer with `pingward \
-         cluster set round.interval_ms DURATION`"
+        SuspectCause::Overload
     } else if count(Observation::FailedCheck) > count(Observation::Served).max(silent) {
         let without_reply = state.queued().filter(|(_, member)| shares_silence(member)).count();
-        if 2 * without_reply > count(Observation::FailedCheck) { NO_REPLIES_HINT } else { FAILED_CHECKS_HINT }
+        if 2 * without_reply > count(Observation::FailedCheck) {
+            SuspectCause::NoReplies
+        } else {
+            SuspectCause::FailedChecks
+        }
     } else if causes & cause::CHECKS != 0 {
-        "most checks of one super fail. Check its clock and its firewall"
+        SuspectCause::ChecksOfOneSuper
     } else if causes == cause::DISAGREEMENT {
-        "the supers reach different nodes. Check the network between the supers and the nodes"
+        SuspectCause::Disagreement
     } else if causes == cause::LEADER {
-        "the leader changes in each round. `pingward cluster members` shows which supers answer"
+        SuspectCause::ChangingLeader
     } else if state.meta.seats.iter().filter(|row| !row.reported).count() > state.meta.seats.len() / 2 {
-        "most supers' reports do not reach the leader. `pingward doctor` on each super shows whether the network is at fault"
+        SuspectCause::MissingReports
     } else {
-        "`pingward rounds` shows the cause; if the missing nodes are really gone, `pingward rounds accept`"
+        SuspectCause::Other
     }
 }
 
@@ -118,35 +125,15 @@ pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
     Slot::ALL.into_iter().filter(|slot| state.is_failing(*slot)).map(failing).collect()
 }
 
-impl FailingPolicy {
-    fn alert(&self) -> Alert {
-        let slot = self.slot;
-        let summary = match &self.failure {
-            Some(failure) => failure.summary(slot),
-            None => format!("the {slot} policy failed in one of the last rounds"),
-        };
-
-        let hint = match (&self.limit, &self.failure) {
-            (Some(limit), _) => format!("{limit} was lowered; raise it with `pingward cluster set {limit} VALUE`"),
-            (None, Some(failure)) => failure.hint(slot),
-            (None, None) => {
-                format!("the leader's log has the fault; `pingward policy rollback {slot}` ends the policy")
-            }
-        };
-
-        AlertCode::PolicyFailing.alert(summary, hint).about(slot).label("slot", slot)
-    }
-}
-
 /// Nodes are up, but none earns any more.
 #[derive(Clone, Debug)]
 pub struct StoppedPay {
-    rounds: u64,
-    members: usize,
+    pub(super) rounds: u64,
+    pub(super) members: usize,
     /// The name of the active reward policy.
-    policy: Option<String>,
+    pub(super) policy: Option<String>,
     /// Whether its last call failed.
-    has_fault: bool,
+    pub(super) has_fault: bool,
 }
 
 pub(super) fn stopped_pay(state: &State) -> Option<StoppedPay> {
@@ -156,52 +143,23 @@ pub(super) fn stopped_pay(state: &State) -> Option<StoppedPay> {
     Some(StoppedPay { rounds, members, policy, has_fault })
 }
 
-impl StoppedPay {
-    fn alert(&self) -> Alert {
-        let cause = match &self.policy {
-            Some(name) => format!("the reward policy is {name}"),
-            None => "there is no reward policy".into(),
-        };
-        let rounds = self.rounds;
-        let nodes = pluralize(&self.members, "node is", "nodes are");
-        let summary = format!("no points were paid for {rounds} rounds, although {nodes} up; {cause}");
-
-        // After faults, a rollback may pay credit again, and only the other alert knows that.
-        let hint = if self.has_fault {
-            "the policy fails; follow the hint of the alert `policy_failing`"
-        } else {
-            "`pingward explain NODE` shows the policy's reason. Correct the labels or the policy, or run `pingward \
-             policy rollback reward`. If the pause is intended, run `pingward policy accept reward`"
-        };
-        AlertCode::PayStopped.alert(summary, hint)
-    }
+/// The changes of standing by a slot's policy wait for an operator.
+pub(super) struct HeldMoves<'a> {
+    pub slot: Slot,
+    /// The first of the members, and the number of all.
+    pub members: &'a [HeldMember],
+    pub count: usize,
 }
 
-impl Health {
-    pub(super) fn decision_findings(&self) -> Findings {
-        let suspect = self.suspect_rounds.map(|SuspectRounds { count, hint }| {
-            let summary = format!("the last {count} rounds were suspect, so nodes that are down are not judged");
-            AlertCode::RoundsSuspect.alert(summary, hint)
-        });
-
-        let unready = self.unready_policies.iter().map(|UnreadyPolicy { slot, policy, node_name, reason, .. }| {
-            let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
-            let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
-            let alert = AlertCode::PolicyCannotRun.alert(summary, hint).about(format!("{policy} on {node_name}"));
-            alert.label("slot", slot).label("name", node_name)
-        });
-
-        let mut findings = Findings::default();
-        findings.report_all(AlertCode::RoundsSuspect, suspect);
-        findings.report_all(AlertCode::PolicyCannotRun, unready);
-        findings.report_all(AlertCode::PolicyFailing, self.failing_policies.iter().map(FailingPolicy::alert));
-        findings.report_all(AlertCode::PayStopped, self.stopped_pay.iter().map(StoppedPay::alert));
-        findings
-    }
+pub(super) fn held_moves(health: &Health) -> Answers<HeldMoves<'_>> {
+    let (members, count) = &health.held_members;
+    let slots = health.held_slots.iter().copied();
+    slots.map(|slot| (slot, Answer::Present(HeldMoves { slot, members, count: *count }))).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use api::view::Alert;
     use kernel::checks::failure::{CommonCause, Failure};
     use kernel::members::QueueState;
     use kernel::members::facts::LastSeen;
@@ -212,6 +170,7 @@ mod tests {
     use kernel::{Command, LogIndex, RoundId, Seat, Settings, Unready};
 
     use super::*;
+    use crate::alerts::Wording as _;
 
     const SUPER: NodeId = NodeId([1; 32]);
 
@@ -222,7 +181,7 @@ mod tests {
             failing_policies: failing_policies(state),
             ..Health::default()
         };
-        health.decision_findings().alerts().to_vec()
+        health.alerts()
     }
 
     fn cluster() -> State {
@@ -241,7 +200,7 @@ mod tests {
         assert_eq!(alerts(&state), []);
         state.meta.suspect_rounds = 3;
         assert_eq!(alerts(&state)[0].code, "rounds_suspect");
-        let overloaded = suspect_hint(&state, cause::LAG | cause::MISSING);
+        let overloaded = suspect_cause(&state, cause::LAG | cause::MISSING).hint().to_string();
         assert!(overloaded.contains("overloaded") && !overloaded.contains("rounds accept"), "{overloaded}");
     }
 
@@ -256,7 +215,7 @@ mod tests {
                 member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
             }
             state.queue = state.members.keys().copied().collect();
-            assert_eq!(alerts(&state)[0].hint == FAILED_CHECKS_HINT, names_checks);
+            assert_eq!(alerts(&state)[0].hint.starts_with("most checks fail"), names_checks);
         }
     }
 
@@ -275,7 +234,7 @@ mod tests {
                 member.hot.last_seen = Some(LastSeen { facts, served_ms: 0 });
                 member.profile.service.get_or_insert_default().failure = Some(failure);
             }
-            assert_eq!(suspect_hint(&state, 0).contains("origin"), has_replied);
+            assert_eq!(suspect_cause(&state, 0).hint().to_string().contains("origin"), has_replied);
         }
     }
 

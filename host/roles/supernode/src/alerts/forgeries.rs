@@ -1,8 +1,5 @@
 //! The alert `forged_command`: a super has proposed a request that its author had not signed.
 
-use api::text::format_utc;
-use api::view::{Alert, AlertCode};
-use kernel::base::format::pluralize;
 use kernel::signed_requests::forgery::Forgery;
 use kernel::{NodeId, State};
 
@@ -14,7 +11,7 @@ pub struct SuperForgeries {
     /// `None` for a super without any.
     pub forgery: Option<Forgery>,
     /// Display name of the leader that has recorded the latest one, if that is another super.
-    recorded_by: Option<String>,
+    pub(super) recorded_by: Option<String>,
 }
 
 impl SuperForgeries {
@@ -32,23 +29,12 @@ impl SuperForgeries {
             .collect()
     }
 
-    pub(super) fn alert(&self) -> Option<Alert> {
-        let Forgery { count, time_ms, kind, .. } = self.forgery.as_ref()?;
-        let name = if self.name.is_empty() { self.node.to_string() } else { self.name.clone() };
-        let summary = format!(
-            "the super {name} has proposed {} without a valid signature of the author (the latest: {kind}, {}); \
-             nothing took effect",
-            pluralize(count, "request", "requests"),
-            format_utc(*time_ms)
-        );
-
-        let doubt = self.recorded_by.as_ref().map_or_else(String::new, |leader| {
-            format!(". The leader {leader} has recorded the sender, and a dishonest leader can name another super")
-        });
-        // Names need not be unique, and this super may have chosen that of another.
-        let hint = format!("treat its machine and key as stolen: `pingward cluster remove {}`{doubt}", self.node);
-        Some(
-            AlertCode::ForgedCommand.alert(summary, hint).about(self.node).label("node", self.node).label("name", name),
-        )
+    pub(super) fn forger(&self) -> Option<Forger<'_>> {
+        Some(Forger { holder: self, forgery: self.forgery.as_ref()? })
     }
+}
+
+pub(super) struct Forger<'a> {
+    pub holder: &'a SuperForgeries,
+    pub forgery: &'a Forgery,
 }

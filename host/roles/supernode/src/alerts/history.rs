@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use api::view::{Alert, HistoryReach};
 use kernel::RoundId;
 use kernel::history_reach::{HistoryDemand, HistoryUsage, Reach};
 use parking_lot::Mutex;
@@ -73,9 +72,4 @@ impl Latest {
     pub const fn is_judged(&self) -> bool {
         self.is_limit_too_low.is_some()
     }
-}
-
-/// A history that is refilling needs no operator, so only a limit that is too low is an alert.
-pub(super) fn alert(reach: &Reach) -> Option<Alert> {
-    HistoryReach::from(reach).warning.filter(|_| reach.is_limit_too_low())
 }

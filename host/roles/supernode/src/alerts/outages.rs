@@ -9,9 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use api::text::shell_word;
-use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart, since_clause};
-use kernel::base::format::pluralize;
+use api::view::{Alert, AlertCode, GroupCount, GroupTallies, GroupTally, OutageStart};
 use kernel::{RoundId, State};
 use serde::{Deserialize, Serialize};
 
@@ -29,13 +27,12 @@ const GATHER_ROUNDS: u32 = 3;
 /// A part has recovered after this many calm rounds, or after [`CALM_MS`] if rounds are long.
 const CALM_ROUNDS: u64 = 10;
 const CALM_MS: u64 = 15 * 60_000;
-const NAMED_GROUPS: usize = 3;
 /// Each open outage has its rank as a label, so that Prometheus sends an alert for it. Further ones share this rank.
 const MAX_RANK: usize = 10;
 /// The key of the whole network among the parts. That of a group is `label=value`.
-const NETWORK: &str = "";
+pub(super) const NETWORK: &str = "";
 /// Follows the key of a part in the name of an alert, if the part's earlier alert is still open for other parts.
-const AGAIN: &str = " (again)";
+pub(super) const AGAIN: &str = " (again)";
 
 /// Shares of failing nodes: an outage begins above the first, and ends at the second.
 struct Limits {
@@ -44,19 +41,19 @@ struct Limits {
 }
 
 /// The network or one group, in one round.
-#[derive(Debug)]
-struct Part {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Part {
     /// `None` for the network.
-    group: Option<GroupCount>,
-    expected: u64,
+    pub group: Option<GroupCount>,
+    pub expected: u64,
     banned_by_operator: u64,
-    failing: u64,
+    pub failing: u64,
     /// The failing nodes that served until a policy banned them.
-    banned: u64,
+    pub banned: u64,
     /// These two also count the nodes that have been down for so long that they are no longer expected.
-    up: u64,
-    total: u64,
-    since_ms: Option<u64>,
+    pub up: u64,
+    pub total: u64,
+    pub since_ms: Option<u64>,
 }
 
 /// The parts by their keys.
@@ -105,22 +102,12 @@ impl Part {
             && 100 * self.failing > self.limits().begin_percent * self.expected
     }
 
-    const fn has_few_failures(&self) -> bool {
+    pub const fn has_few_failures(&self) -> bool {
         2 * self.failing < MIN_FAILING || 100 * self.failing <= self.limits().end_percent * self.expected
     }
 
     fn is_calm(&self, affected: &Affected) -> bool {
         self.has_few_failures() && 2 * self.up >= affected.size.min(self.total)
-    }
-
-    fn text(&self) -> String {
-        let cause = if 2 * self.banned > self.failing { ", because of bans" } else { "" };
-        let since = since_clause(self.since_ms) + cause;
-        match &self.group {
-            Some(group) => format!("{group}{since}"),
-            None if self.has_few_failures() => format!("{} of {} nodes are up", self.up, self.total),
-            None => format!("{} of {} nodes are down{since}", self.failing, self.expected),
-        }
     }
 }
 
@@ -205,7 +192,6 @@ impl LargeOutage {
         });
     }
 
-    /// Its parts that are not calm: the network, and then the groups with the most failing nodes.
     fn failing<'a>(&self, parts: &'a Parts) -> Vec<&'a Part> {
         let keys = self.parts.iter().filter(|(_, affected)| affected.calm_rounds == 0).map(|(key, _)| key);
         let mut failing: Vec<&Part> = keys.filter_map(|key| parts.get(key)).collect();
@@ -213,43 +199,28 @@ impl LargeOutage {
         failing
     }
 
-    fn alert(&self, parts: &Parts) -> Alert {
-        let failing = self.failing(parts);
-        let groups: Vec<&GroupCount> = failing.iter().filter_map(|part| part.group.as_ref()).collect();
-        let unnamed = groups.len().saturating_sub(NAMED_GROUPS);
-        let mut texts: Vec<String> = failing.iter().take(failing.len() - unnamed).map(|part| part.text()).collect();
-        if unnamed > 0 {
-            texts.push(format!("and {}", pluralize(&unnamed, "other group", "other groups")));
+    fn facts(&self, parts: &Parts, rank: usize) -> OutageFacts {
+        OutageFacts {
+            about: self.about.clone(),
+            rank,
+            failing: self.failing(parts).into_iter().cloned().collect(),
+            groups: self.parts.keys().filter_map(|key| parts.get(key)?.group.clone()).collect(),
+            is_grouped: parts.len() > 1,
         }
-
-        // Both alerts of a part that has doubled show its present figures.
-        let again = if self.about.ends_with(AGAIN) { AGAIN } else { "" };
-        let summary = if texts.is_empty() {
-            let about = self.about.trim_end_matches(AGAIN);
-            let part = if about == NETWORK { "the network" } else { about };
-            format!("the large outage{again} of {part} is over, unless its nodes fail again in the next rounds")
-        } else {
-            format!("large outage{again}: {}", texts.join("; "))
-        };
-
-        // The bans outlast the repair, so the hint still names the group then.
-        let recovered: Vec<&GroupCount> = self.parts.keys().filter_map(|key| parts.get(key)?.group.as_ref()).collect();
-        let hint = hint(if failing.is_empty() { &recovered } else { &groups }, parts.len() > 1);
-        AlertCode::LargeOutage.alert(summary, hint).about(&self.about)
     }
 }
 
-fn hint(groups: &[&GroupCount], has_groups: bool) -> String {
-    let [group] = groups else {
-        let grouping = if has_groups { "" } else { "; `pingward cluster page --group-by LABEL` shows what they share" };
-        return format!("`pingward nodes --state not_up` lists the nodes, and `pingward outages` the causes{grouping}");
-    };
-
-    let label = format!("--label {}={}", group.label, shell_word(&group.value));
-    format!(
-        "`pingward nodes --state not_up {label}` lists the nodes. After the repair, `pingward bans lift {label} --reason \
-         TEXT` ends their bans"
-    )
+/// An outage with an open alert, after a round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutageFacts {
+    pub(super) about: String,
+    pub(super) rank: usize,
+    /// Its parts that are not calm: the network, and then the groups with the most failing nodes.
+    pub(super) failing: Vec<Part>,
+    /// All its groups, including those that have just recovered.
+    pub(super) groups: Vec<GroupCount>,
+    /// Whether the network has groups at all.
+    pub(super) is_grouped: bool,
 }
 
 /// Evaluates each settled round once.
@@ -260,7 +231,7 @@ pub(super) struct OutageWatch {
     /// Whether that round had a large outage without an alert. One fault shows in two rounds, so its alert waits for one.
     is_pending: bool,
     open: Vec<LargeOutage>,
-    alerts: Vec<Alert>,
+    facts: Vec<OutageFacts>,
 }
 
 impl OutageWatch {
@@ -284,7 +255,7 @@ impl OutageWatch {
         self.open.iter().any(|outage| outage.about == about)
     }
 
-    pub fn update(&mut self, state: &State) -> Vec<Alert> {
+    pub fn update(&mut self, state: &State) -> Vec<OutageFacts> {
         let round = state.meta.settled;
         if self.round != Some(round) {
             // An outage that a start finds needs no wait.
@@ -294,7 +265,7 @@ impl OutageWatch {
             let calm_rounds = (CALM_MS / state.meta.settings.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
             self.evaluate(&Part::all(state), calm_rounds);
         }
-        self.alerts.clone()
+        self.facts.clone()
     }
 
     fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
@@ -310,7 +281,7 @@ impl OutageWatch {
         self.open.iter_mut().for_each(|outage| outage.count_round(parts, calm_rounds));
         self.open.retain(|outage| !outage.parts.is_empty());
         let ranked = self.open.iter().enumerate();
-        self.alerts = ranked.map(|(at, outage)| outage.alert(parts).label("rank", MAX_RANK.min(at + 1))).collect();
+        self.facts = ranked.map(|(at, outage)| outage.facts(parts, MAX_RANK.min(at + 1))).collect();
     }
 
     /// The most failing nodes of a part that an open alert stands for; 0 if the part has no alert.

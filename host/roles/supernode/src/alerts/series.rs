@@ -47,7 +47,7 @@ impl Health {
         let help = "1 if the round trip to another super is too long for cluster.heartbeat_ms";
         series.add_gauge("group_too_distant", help, Some(u32::from(self.distant_member.is_some())));
         let help = "1 while this super is too slow for its rounds";
-        series.add_gauge("overloaded", help, Some(self.overload.alerts().len()));
+        series.add_gauge("overloaded", help, Some(u32::from(self.overload.facts().is_some())));
 
         let lags = Family::<ByNode, Gauge>::default();
         let answers = Family::<ByNode, Gauge>::default();
@@ -84,9 +84,13 @@ impl Health {
         series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
 
         let help = "Members that this super refuses for capacity or for their port, and that answer no other super";
-        series.add_gauge("members_refused", help, Some(self.refused_members.as_ref().map_or(0, |(count, _)| *count)));
+        series.add_gauge(
+            "members_refused",
+            help,
+            Some(self.refused_members.as_ref().map_or(0, |waiting| waiting.count)),
+        );
         let help = "Paths (IPv4, IPv6, names) on which this super doubts its own link";
-        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.alerts().len()));
+        series.add_gauge("link_doubted_paths", help, Some(self.doubted_paths.present().count()));
 
         let help = "Outages of a large part of the network, or of sizeable groups of its members";
         series.add_gauge("large_outages", help, Some(self.large_outages.len()));

@@ -28,6 +28,7 @@ use kernel::{ClusterId, Digest, Genesis, LogIndex, Seat, Settings, Term, testing
 use net::listen::certificate::Certificate;
 use notify::Kind;
 use notify::delivery::HookState;
+use raft::Exclusion;
 use wire::statements::AuditReport;
 
 use super::condition::tests::member;
@@ -35,7 +36,7 @@ use super::tracker::tests::samples;
 use super::*;
 use crate::notify::Reporter;
 use crate::policy_manager::{FileAlerts, Obstacle, ProposalResult, Waiting};
-use crate::records::hub::DiskReport;
+use crate::records::hub::{DiskReport, SelfChecks};
 use crate::rounds::link_watch::Contact;
 use crate::test_cluster::TestCluster;
 
@@ -57,6 +58,7 @@ struct Process {
     outages: OutageWatch,
     history: history::Latest,
     disks: BTreeMap<NodeId, DiskReport>,
+    connected: BTreeMap<NodeId, SelfChecks>,
     storage: BTreeMap<NodeId, StorageReport>,
     audit_reports: AuditReports,
     collectors: Collectors,
@@ -316,7 +318,8 @@ impl Scene {
 
         let process = &mut self.process;
         let validators = ValidatorReadings {
-            streams: process.storage.keys().copied().collect(),
+            connected: process.connected.clone(),
+            too_old: Default::default(),
             twins: Default::default(),
             is_disk_low: process.disks.iter().filter_map(|(node, disk)| Some((*node, disk.is_low()?))).collect(),
             copies: Copies::count(&state, &process.storage, now_ms),
@@ -333,13 +336,13 @@ impl Scene {
             is_history_judged: process.history.is_judged(),
             config_files,
             hooks: vec![("webhook", hook)],
-            expiring_certificate: process.certificate.as_ref().and_then(expiry::certificate_alert),
+            expiring_certificate: process.certificate.as_ref().and_then(expiry::certificate),
             stuck_batches: process.collectors.stuck().collect(),
             clock: process.clock.judge(clock_ms, now_us),
-            doubted_paths: process.link.findings(),
-            overload: process.load.findings(),
-            refused_members: process.refused.alert(&state),
-            other_cluster: process.other_cluster.alert(&state),
+            doubted_paths: process.link.troubles(),
+            overload: process.load.overload(),
+            refused_members: process.refused.waiting(&state),
+            other_cluster: process.other_cluster.expected(&state),
             checks: process.checks.update(&state, Some(&checked).filter(|_| process.rounds > 0)),
             large_outages: process.outages.update(&state),
             ..Health::of_state(&state, NodeId([1; 32]), 0, now_ms).with_validators(&state, &validators)
@@ -373,6 +376,16 @@ impl Scene {
             let record = RecordSet::of(state.meta.cluster.genesis, 1..=1);
             let stored = if has(AlertCode::RecordsFewCopies) { RecordSet::default() } else { record };
             let is_disk_low = has(AlertCode::ValidatorDiskLow);
+            let connected_for = Duration::from_secs(self.process.seconds - connects_at);
+            let has_reported = connected_for >= Duration::from_secs(10);
+            let unreachable = has(AlertCode::ValidatorUnreachable).then_some(VALIDATORS[0]);
+            let self_checks = SelfChecks {
+                connected_for,
+                is_file_gone: has_reported.then_some(has(AlertCode::ValidatorFileGone)),
+                unreachable: has_reported.then(|| unreachable.into_iter().collect()),
+            };
+            self.process.connected.insert(node, self_checks);
+
             let holdings = Holdings { stored, ..Holdings::default() };
             self.process
                 .storage
@@ -450,11 +463,14 @@ impl Scene {
                 (health.members[2].reachable, health.members[2].diverged) = (Some(false), has_read);
             }
             AlertCode::StateDiverged => health.diverged = (self.process.rounds > 0).into(),
-            AlertCode::SuperExcluded => health.exclusion = Some("empty its data_dir".into()),
+            AlertCode::SuperExcluded => health.exclusion = Some(Exclusion::Removed { at: 1, reason: String::new() }),
+            AlertCode::SuperFileGone => health.exclusion = Some(Exclusion::FileGone { file: "super.redb".into() }),
             AlertCode::TimeJumped => health.members.truncate(1),
 
             // These do not come from Raft.
             AlertCode::ValidatorsMissing
+            | AlertCode::ValidatorUnreachable
+            | AlertCode::ValidatorFileGone
             | AlertCode::ValidatorDiskLow
             | AlertCode::RecordsFewCopies
             | AlertCode::BatchStuck

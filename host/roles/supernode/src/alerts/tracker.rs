@@ -13,7 +13,8 @@ use rest::metrics::Series;
 
 use super::Health;
 use super::attention::{Attention, Leader};
-use crate::findings::{Answer, Findings};
+use super::table::{self, Findings};
+use crate::findings::{Answer, Answers};
 
 /// Problems that last for less than this time cause no alert, such as a change of leader or a restart.
 pub(super) const ALERT_DELAY: Duration = Duration::from_secs(4);
@@ -62,7 +63,7 @@ impl AlertTracker {
     /// Whether this super knows that the problem does not exist in this degree, nor in a worse one.
     pub fn has_ended(&self, code: &str, about: &str, degree: u8) -> bool {
         match AlertCode::parse(code) {
-            Some(_) => self.findings.answer(code, about, degree) == Answer::Absent,
+            Some(_) => answer(&self.findings, code, about, degree) == Answer::Absent,
             // The file of the open alerts can be from a later release, whose source is gone.
             None => self.attention.is_steady(),
         }
@@ -71,7 +72,7 @@ impl AlertTracker {
     /// Asks all sources. Returns the alerts that begin and those that end.
     pub fn update(&mut self, now: Instant, health: &Health) -> (Vec<Alert>, Vec<Alert>) {
         self.attention.update(now, health);
-        self.findings = health.findings(&self.attention);
+        self.findings = table::findings(health, &self.attention);
         self.follow_findings(now)
     }
 
@@ -83,13 +84,13 @@ impl AlertTracker {
         let has_successor = self.attention.is_steady() && self.attention.leader == Leader::Other;
         let mut improved = Vec::new();
         self.active.retain(|key, problem| {
-            let answer = self.findings.answer(&key.0, &key.1, problem.alert.degree);
-            problem.is_present = answer == Answer::Present;
+            let current = answer(&self.findings, &key.0, &key.1, problem.alert.degree);
+            problem.is_present = current == Answer::Present(());
             if !problem.is_reported {
-                return self.findings.answer(&key.0, &key.1, 0) == Answer::Present;
+                return answer(&self.findings, &key.0, &key.1, 0) == Answer::Present(());
             }
 
-            if answer == Answer::Absent {
+            if current == Answer::Absent {
                 resolved.push(problem.alert.clone());
                 improved.push(key.clone());
                 return false;
@@ -98,7 +99,7 @@ impl AlertTracker {
             problem.is_present || !has_successor || is_of_each_super(&key.0)
         });
 
-        for alert in self.findings.alerts() {
+        for alert in self.findings.values().flat_map(Answers::present) {
             let key = (alert.code.clone(), alert.about.clone());
             // What remains of a worse problem has lasted long enough.
             let has_lasted = improved.contains(&key);
@@ -118,6 +119,12 @@ impl AlertTracker {
         (begun, resolved)
     }
 
+    /// The answers of the codes that this super announces, unless any subject may have the problem.
+    fn conclusive_findings(&self) -> impl Iterator<Item = (&'static str, &Answers<Alert>)> {
+        let all = self.findings.iter().map(|(code, answers)| (*code, answers));
+        all.filter(move |(code, answers)| answers.can_rule_out && self.is_sender(code))
+    }
+
     /// Adds the announced alerts, and a 0 for each problem that this super knows to be absent. For a code whose alerts
     /// have the label `name` or `about`, the 0 without that label stands for all other subjects, including removed ones.
     pub fn add_to(&self, series: &mut Series) {
@@ -128,16 +135,17 @@ impl AlertTracker {
         };
 
         // Only hooks get `changes_lost`.
-        for code in AlertCode::ALL.iter().copied().filter(|code| *code != AlertCode::ChangesLost) {
+        for (code, answers) in self.conclusive_findings().filter(|(code, _)| *code != AlertCode::ChangesLost.name()) {
             let mut alerts = self.active.values().map(|problem| &problem.alert);
-            let has_no_other = alerts.all(|alert| alert.code != code.name() || has_named_series(alert));
-            if has_no_other && self.findings.is_complete(code) && self.is_sender(code.name()) {
-                open.get_or_create(&vec![("code", code.name().to_owned())]).set(0);
+            let has_no_other = alerts.all(|alert| alert.code != code || has_named_series(alert));
+            if has_no_other && answers.unknown().next().is_none() {
+                open.get_or_create(&vec![("code", code.to_owned())]).set(0);
             }
-        }
 
-        for (code, name) in self.findings.absent_by_node().filter(|(code, _)| self.is_sender(code.name())) {
-            open.get_or_create(&vec![("code", code.name().to_owned()), ("name", name.to_owned())]).set(0);
+            let absent = answers.subjects.iter().filter(|it| answers.answer(&it.about, |_| true) == Answer::Absent);
+            for name in absent.filter_map(|subject| subject.node.clone()) {
+                open.get_or_create(&vec![("code", code.to_owned()), ("name", name)]).set(0);
+            }
         }
 
         for alert in &announced {
@@ -153,12 +161,12 @@ impl AlertTracker {
     /// other subjects are fine, so Prometheus ends an alert when the hooks do, even for a subject that is gone.
     fn add_unknown(&self, series: &mut Series, announced: &[Alert]) {
         let unknown = Family::<Vec<(&'static str, String)>, Gauge>::default();
-        for code in AlertCode::ALL.iter().copied().filter(|code| self.is_sender(code.name())) {
-            let Some(subjects) = self.findings.unknown_subjects(code) else { continue };
+        for (code, answers) in self.conclusive_findings() {
+            let subjects = answers.unknown().map(|subject| subject.node.as_deref().unwrap_or(&subject.about));
             let alerts = self.active.values().map(|problem| &problem.alert);
-            let waiting = alerts.filter(|alert| alert.code == code.name() && !announced.contains(alert));
+            let waiting = alerts.filter(|alert| alert.code == code && !announced.contains(alert));
 
-            let of_code = vec![("code", code.name().to_owned())];
+            let of_code = vec![("code", code.to_owned())];
             unknown.get_or_create(&of_code).set(0);
             for subject in subjects.chain(waiting.map(subject)) {
                 let mut labels = of_code.clone();
@@ -170,6 +178,11 @@ impl AlertTracker {
         let help = "1 for each subject that may have an alert's problem; missing if that holds for all subjects";
         series.add("alerts_unknown", help, unknown);
     }
+}
+
+/// Whether the problem exists in this degree or a worse one.
+fn answer(findings: &Findings, code: &str, about: &str, degree: u8) -> Answer<()> {
+    findings.get(code).map_or(Answer::Unknown, |answers| answers.answer(about, |alert| alert.degree >= degree))
 }
 
 /// The labels of an alert's series. Hooks tell alerts apart by their subjects, so the subject is a label unless others name it.

@@ -1,34 +1,29 @@
-//! What the validators have told this process, and the alerts that follow from it.
+//! What the validators have reported to this process, and the alerts that follow from it.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api::view::{AlertCode, lost_history_hint};
+use api::view::AlertCode;
 use kernel::records::copies::Copies;
+use kernel::records::validators::Validator;
 use kernel::{NodeId, State, Term};
 
 use super::copies::CopiesHealth;
 use super::{Attention, Health};
-use crate::findings::Findings;
-use crate::records::hub::stuck_hint;
+use crate::findings::{Answer, Answers};
+use crate::records::hub::SelfChecks;
 use crate::statements::AuditReports;
 
-/// Validators try each super within ten seconds. One that has none for this long is out of their reach.
-const AVOIDED_AFTER: Duration = Duration::from_secs(20);
-/// What that alert is about.
-const VALIDATORS_LINK: &str = "validators";
-
-const MISSING_HINT: &str = "if they are down, start them. If they run, `pingward doctor` on them shows whether the network is \
-                            at fault. Only one that is lost for good needs `pingward validators remove NODE`; `pingward \
-                            validators list` shows all";
-const TWIN_HINT: &str = "stop the copy; `pingward validators list` shows the address of the right machine";
+/// Within this time after a validator has connected, it has reported its self-checks, and the others have tried it again.
+const CHECKED_WITHIN: Duration = Duration::from_secs(20);
 
 pub(super) struct ValidatorReadings<'a> {
-    /// The validators that are connected.
-    pub streams: BTreeSet<NodeId>,
+    /// The validators that are connected, with their self-checks.
+    pub connected: BTreeMap<NodeId, SelfChecks>,
     /// Those whose key two machines seem to use.
     pub twins: BTreeSet<NodeId>,
+    /// Those that this super refuses for their release.
+    pub too_old: BTreeSet<NodeId>,
     /// Lacks the validators for which that is unknown.
     pub is_disk_low: BTreeMap<NodeId, bool>,
     pub copies: Copies,
@@ -39,7 +34,7 @@ pub(super) struct ValidatorReadings<'a> {
 
 impl Health {
     pub(super) fn with_validators(self, state: &State, readings: &ValidatorReadings<'_>) -> Self {
-        let ValidatorReadings { streams, twins, is_disk_low, copies, audit_reports, own_term } = readings;
+        let ValidatorReadings { connected, twins, too_old, is_disk_low, copies, audit_reports, own_term } = readings;
         let set = state.validators.set.iter();
         let low_disks = set.clone().filter(|row| is_disk_low.get(&row.node) == Some(&true));
 
@@ -50,139 +45,224 @@ impl Health {
         let unreported = checking.filter(|row| report(&row.node).is_none());
 
         Self {
-            twin_validators: set
+            twin_validators: set.clone().filter(|row| twins.contains(&row.node)).map(Validator::display_name).collect(),
+            old_validators: set
                 .clone()
-                .filter(|row| twins.contains(&row.node))
-                .map(|row| row.display_name())
+                .filter(|row| too_old.contains(&row.node))
+                .map(Validator::display_name)
                 .collect(),
-            low_disks: low_disks.map(|row| row.display_name()).collect(),
+            low_disks: low_disks.map(Validator::display_name).collect(),
             has_unknown_disk: set.clone().any(|row| !is_disk_low.contains_key(&row.node)),
-            validators: set.map(|row| (row.display_name(), streams.contains(&row.node))).collect(),
+            self_checks: set.clone().map(|row| (row.clone(), connected.get(&row.node).cloned())).collect(),
+            validators: set.map(|row| (row.display_name(), connected.contains_key(&row.node))).collect(),
             copies: CopiesHealth::of(state, copies),
             audit_reports: reports.collect(),
-            unreported_validators: unreported.map(|row| row.display_name()).collect(),
+            unreported_validators: unreported.map(Validator::display_name).collect(),
             ..self
         }
     }
+}
 
-    pub(super) fn push_validator_alerts(&self, all: &mut Findings, attention: &Attention) {
-        // Validators connect to all supers, but only the leader needs them.
-        let twins = &self.twin_validators;
-        let missing = self.validators.iter().filter(|(name, connected)| !connected || twins.contains(name));
-        let missing: Vec<&str> = missing.map(|(name, _)| name.as_str()).collect();
-        all.rule_out_others(AlertCode::ValidatorsMissing, self.leads || missing.is_empty());
-        if self.leads && !missing.is_empty() {
-            let connected = self.validators.len() - missing.len();
-            let with_quorum =
-                if self.stuck_batches.is_empty() { "records are still signed" } else { "but records wait" };
-            let (degree, quorum, effect) = match connected.cmp(&self.quorum) {
-                Ordering::Less => (2, "lost", "no record is signed"),
-                Ordering::Equal => (1, "at_risk", with_quorum),
-                Ordering::Greater => (0, "safe", with_quorum),
-            };
-            let (cause, hint) = match twins.first() {
-                Some(twin) => {
-                    (format!("; two machines seem to use the key of {twin}, and displace each other"), TWIN_HINT)
+pub(super) struct MissingValidators<'a> {
+    pub names: Vec<&'a str>,
+    pub cause: Absence<'a>,
+    pub connected: usize,
+    pub quorum: usize,
+    pub has_stuck_batch: bool,
+}
+
+/// What this super knows about why validators are missing.
+pub(super) enum Absence<'a> {
+    /// Two machines seem to use the key of this one.
+    Twin(&'a str),
+    /// The supers refuse these for their release.
+    TooOld(&'a [String]),
+    Unexplained,
+}
+
+pub(super) fn missing(health: &Health) -> Answer<MissingValidators<'_>> {
+    let twins = &health.twin_validators;
+    let missing = health.validators.iter().filter(|(name, is_connected)| !is_connected || twins.contains(name));
+    let names: Vec<&str> = missing.map(|(name, _)| name.as_str()).collect();
+    if names.is_empty() {
+        return Answer::Absent;
+    }
+    // Validators connect to all supers, but only the leader needs them.
+    if !health.leads {
+        return Answer::Unknown;
+    }
+
+    let cause = match twins.first() {
+        Some(twin) => Absence::Twin(twin),
+        None if health.old_validators.is_empty() => Absence::Unexplained,
+        None => Absence::TooOld(&health.old_validators),
+    };
+    Answer::Present(MissingValidators {
+        connected: health.validators.len() - names.len(),
+        names,
+        cause,
+        quorum: health.quorum,
+        has_stuck_batch: !health.stuck_batches.is_empty(),
+    })
+}
+
+/// A validator runs and reaches this super, but others cannot reach it.
+pub(super) struct UnreachableValidator<'a> {
+    pub validator: &'a Validator,
+    /// The display names of those others.
+    pub callers: Vec<String>,
+}
+
+pub(super) fn unreachable(health: &Health) -> Answers<UnreachableValidator<'_>> {
+    let mut all = Answers::default();
+    for (validator, own) in &health.self_checks {
+        let mut callers = Vec::new();
+        let mut lacks_report = false;
+        for (caller, checks) in health.self_checks.iter().filter(|(caller, _)| caller.node != validator.node) {
+            match checks {
+                Some(SelfChecks { unreachable: Some(peers), .. }) if peers.contains(&validator.node) => {
+                    callers.push(caller.display_name());
                 }
-                None => (String::new(), MISSING_HINT),
-            };
-            let summary = format!(
-                "validators without a connection: {}{cause}; {connected} are connected, {} are needed: {effect}",
-                missing.join(", "),
-                self.quorum
-            );
-            let alert = AlertCode::ValidatorsMissing.alert(summary, hint);
-            all.push(alert.graded(degree, "quorum", quorum));
-        }
-
-        all.rule_out_others(AlertCode::ValidatorDiskLow, !self.has_unknown_disk && self.low_disks.is_empty());
-        if self.leads && !self.low_disks.is_empty() {
-            all.push(AlertCode::ValidatorDiskLow.alert(
-                format!("validators are running out of disk space: {}", self.low_disks.join(", ")),
-                "free or add space there, because a validator with a full disk signs nothing. To delete its oldest \
-                 records instead, lower its records.keep_bytes and restart it",
-            ));
-        }
-        all.merge(&self.copies.findings(self.leads));
-
-        for code in [AlertCode::StatementRefused, AlertCode::StatementUnchecked] {
-            all.rule_out_others(code, true);
-            // A validator reports only one problem, which can hide the other.
-            for (name, report) in &self.audit_reports {
-                all.note_node(code, name, name.clone(), report.problem.is_none());
+                Some(SelfChecks { unreachable: None, connected_for, .. }) => {
+                    lacks_report |= *connected_for < CHECKED_WITHIN
+                }
+                Some(_) => {}
+                None => lacks_report = true,
             }
-            self.unreported_validators.iter().for_each(|name| all.note_unknown(code, name));
-        }
-        for (name, report) in &self.audit_reports {
-            let Some(problem) = &report.problem else { continue };
-            let (code, hint) = if report.is_difference {
-                (
-                    AlertCode::StatementRefused,
-                    "`pingward audit` repeats the check; it finds nothing if old data was put back. Once you have corrected the effects, the validator's operator \
-                     sets statements.accept_until_round to the current round, and restarts it",
-                )
-            } else {
-                (
-                    AlertCode::StatementUnchecked,
-                    "that validator's log has the cure; `pingward statement status` shows all validators",
-                )
-            };
-            let hint = if self.has_lost_history { lost_history_hint().to_string() } else { hint.to_owned() };
-            let alert = code.alert(format!("the validator {name} signs no statements: {problem}"), hint);
-            all.push(alert.about(name).label("name", name));
         }
 
+        // The others also report a validator that is down, or has just returned. Another alert names that one.
+        let has_been_running = own.as_ref().is_some_and(|own| own.connected_for >= CHECKED_WITHIN);
+        let answer = if has_been_running && !callers.is_empty() {
+            Answer::Present(UnreachableValidator { validator, callers })
+        } else {
+            Answer::absent_if(callers.is_empty() && !lacks_report)
+        };
+        all.add_node(validator.node, validator.display_name(), answer);
+    }
+    all
+}
+
+/// The file of records of this validator was deleted or replaced.
+pub(super) struct GoneRecords<'a>(pub &'a Validator);
+
+pub(super) fn file_gone(health: &Health) -> Answers<GoneRecords<'_>> {
+    let mut all = Answers::default();
+    for (validator, checks) in &health.self_checks {
+        let answer = match checks {
+            Some(SelfChecks { is_file_gone: Some(is_gone), .. }) => {
+                Answer::of(is_gone.then_some(GoneRecords(validator)))
+            }
+            Some(SelfChecks { connected_for, .. }) => Answer::absent_if(*connected_for >= CHECKED_WITHIN),
+            None => Answer::Unknown,
+        };
+        all.add_node(validator.node, validator.display_name(), answer);
+    }
+    all
+}
+
+/// The names of the validators that need more disk space.
+pub(super) struct LowDisks<'a>(pub &'a [String]);
+
+pub(super) fn low_disks(health: &Health) -> Answer<LowDisks<'_>> {
+    if health.low_disks.is_empty() {
+        return Answer::absent_if(!health.has_unknown_disk);
+    }
+    if health.leads { Answer::Present(LowDisks(&health.low_disks)) } else { Answer::Unknown }
+}
+
+pub(super) struct StuckBatch {
+    pub oldest: u64,
+    pub has_lost_history: bool,
+}
+
+pub(super) fn batch_stuck(health: &Health, attention: &Attention) -> Answer<StuckBatch> {
+    let Some(&oldest) = health.stuck_batches.first() else {
         // After a start, a batch is not known to be stuck until it has failed again.
-        let has_tried_all = self.unsealed_batches.is_none_or(|(oldest, _)| attention.is_batch_of_this_leader(oldest));
-        all.rule_out_others(AlertCode::BatchStuck, has_tried_all && self.stuck_batches.is_empty());
-        // Without a quorum, the missing validators are the problem.
-        if let Some(first) =
-            self.stuck_batches.first().filter(|_| self.leads && self.connected_validators() >= self.quorum)
-        {
-            let message = format!("records do not get enough signatures; the oldest are in batch {first}");
-            all.push(AlertCode::BatchStuck.alert(message, stuck_hint(self.has_lost_history)));
-        }
-    }
+        let has_tried_all = health.unsealed_batches.is_none_or(|(oldest, _)| attention.is_batch_of_this_leader(oldest));
+        return Answer::absent_if(has_tried_all);
+    };
 
-    /// A super that validators cannot reach does no harm until it leads, so nothing else would show it.
-    pub(super) fn push_avoided_alert(&self, all: &mut Findings, attention: &Attention) {
-        if self.accepted_ago.is_some_and(|ago| Some(ago) <= attention.avoided_for()) {
-            return;
-        }
-
-        let has_lasted = attention.avoided_for().is_some_and(|time| time >= AVOIDED_AFTER);
-        if has_lasted && self.doubted_paths.alerts().is_empty() {
-            let alert = AlertCode::LinkDoubted.alert(
-                "no validator reaches this super, although they reach others",
-                "check this super's firewall and address; `pingward doctor` on a validator shows which supers it reaches. \
-                 If that is intended, run `pingward rounds accept`",
-            );
-            all.push(alert.about(VALIDATORS_LINK));
-        } else if self.connected_validators() == 0 && !self.validators.is_empty() {
-            all.note_unknown(AlertCode::LinkDoubted, VALIDATORS_LINK);
-        }
+    // Without a quorum, the missing validators are the problem.
+    if !health.leads || health.connected_validators() < health.quorum {
+        return Answer::Unknown;
     }
+    Answer::Present(StuckBatch { oldest, has_lost_history: health.has_lost_history })
+}
+
+pub(super) struct UnsignedStatements<'a> {
+    pub code: AlertCode,
+    pub name: &'a str,
+    /// In the validator's words.
+    pub problem: &'a str,
+    pub has_lost_history: bool,
+}
+
+/// `code` is that of a refusal, or of a validator that cannot check rounds.
+pub(super) fn unsigned_statements(health: &Health, code: AlertCode) -> Answers<UnsignedStatements<'_>> {
+    let mut all: Answers<_> = health.unreported_validators.iter().map(|name| (name, Answer::Unknown)).collect();
+    for (name, report) in &health.audit_reports {
+        let reported = if report.is_difference { AlertCode::StatementRefused } else { AlertCode::StatementUnchecked };
+        let answer = match &report.problem {
+            None => Answer::Absent,
+            // A validator reports only one problem, which can hide the other.
+            Some(_) if reported != code => Answer::Unknown,
+            Some(problem) => {
+                Answer::Present(UnsignedStatements { code, name, problem, has_lost_history: health.has_lost_history })
+            }
+        };
+        all.add_node(name, name.clone(), answer);
+    }
+    all
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::alerts::{Leader, TestSuper};
+
+    /// The validator `vN`. If it is connected, it has been so for some seconds, and cannot reach some others.
+    fn validator(number: u8, stream: Option<(u64, &[u8])>) -> (Validator, Option<SelfChecks>) {
+        let node = NodeId([number; 32]);
+        let row =
+            Validator { node, name: format!("v{number}"), address: format!("host:{number}"), has_connected: true };
+        let checks = stream.map(|(seconds, peers)| SelfChecks {
+            connected_for: Duration::from_secs(seconds),
+            is_file_gone: Some(false),
+            unreachable: Some(peers.iter().map(|peer| NodeId([*peer; 32])).collect()),
+        });
+        (row, checks)
+    }
 
     #[test]
-    fn a_super_without_validators_keeps_its_alert_until_one_returns_or_an_operator_accepts() {
-        let cures: [fn(&mut Health); 2] =
-            [|health| health.validators[0].1 = true, |health| health.accepted_ago = Some(Duration::ZERO)];
-        for cure in cures {
-            let mut node = TestSuper::new(Leader::Other);
-            node.health.validators = vec![("v".into(), false)];
-            node.health.has_other_super_quorum = true;
-            node.health.doubted_paths.rule_out_others(AlertCode::LinkDoubted, true);
-            assert!((0..3).all(|_| node.run(&[]).is_empty()));
-            assert!(node.tracker.alerts()[0].summary.starts_with("no validator reaches"));
+    fn every_super_names_a_validator_that_runs_but_is_out_of_reach() {
+        let summaries = |third: Option<(u64, &[u8])>| {
+            let self_checks = vec![validator(1, Some((60, &[3]))), validator(2, Some((60, &[3]))), validator(3, third)];
+            let alerts = Health { self_checks, ..Health::default() }.alerts();
+            alerts.into_iter().map(|alert| alert.summary).collect::<Vec<_>>()
+        };
 
-            cure(&mut node.health);
-            assert_eq!((node.run(&[]).len(), node.tracker.alerts()), (1, vec![]));
-        }
+        assert_eq!(summaries(Some((60, &[]))), ["the validator v3 runs, but v1, v2 cannot reach it at host:3"]);
+        assert_eq!(summaries(None), [""; 0], "it is down");
+        assert_eq!(summaries(Some((3, &[]))), [""; 0], "it has just returned");
+    }
+
+    #[test]
+    fn a_validator_that_reports_no_self_checks_neither_raises_nor_prolongs_an_alert() {
+        let old = SelfChecks { connected_for: CHECKED_WITHIN, ..SelfChecks::default() };
+        let self_checks = vec![(validator(1, None).0, Some(old)), validator(2, Some((60, &[])))];
+        let health = Health { self_checks, ..Health::default() };
+
+        assert_eq!(health.alerts(), []);
+        assert_eq!(unreachable(&health).unknown().count() + file_gone(&health).unknown().count(), 0);
+    }
+
+    #[test]
+    fn a_validator_that_is_too_old_is_named_with_that_cause() {
+        let validators = vec![("new".into(), true), ("old".into(), false)];
+        let health = Health { validators, old_validators: vec!["old".into()], leads: true, ..Health::default() };
+
+        let alerts = health.alerts();
+        assert!(alerts[0].summary.contains("the supers refuse old for too old a release"), "{alerts:?}");
+        assert!(alerts[0].hint.starts_with("replace the program"), "{alerts:?}");
     }
 }

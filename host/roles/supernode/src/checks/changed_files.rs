@@ -8,13 +8,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use api::view::{Alert, AlertCode};
-use kernel::base::format::pluralize;
 use kernel::checks::files::{FileCounts, checked_files, count_files};
 use kernel::checks::report::CheckedRound;
 use kernel::checks::result::CheckOutcome;
 use kernel::{Digest, Seat, State};
 
+use super::facts::{CheckProblem, FURTHER_FILES};
 use super::problems::reasons_of;
 use super::super_name;
 
@@ -23,8 +22,6 @@ use super::super_name;
 const FORGET_CHANCES: u64 = 15;
 /// Most files that get their own alert. All others share one.
 const NAMED_FILES: usize = 10;
-/// What that shared alert is about.
-const FURTHER_FILES: &str = "further files";
 
 /// A super counts as refused if others have passed in this many rounds while it got no file. Missing files alone would
 /// hardly ever cause that.
@@ -140,10 +137,10 @@ impl ChangedFiles {
         self.unseen.retain(|known| known != path);
     }
 
-    /// The alerts about the supers that get no file, while the others do.
-    pub(super) fn refused_supers(&self, state: &State) -> Vec<Alert> {
+    /// The supers that get no file, while the others do.
+    pub(super) fn refused_supers(&self, state: &State) -> Vec<CheckProblem> {
         let refused = self.streaks.iter().filter(|(_, streak)| streak.is_refused());
-        refused.map(|(seat, _)| refusal_alert(&super_name(state, *seat))).collect()
+        refused.map(|(seat, _)| CheckProblem::RefusedSuper { name: super_name(state, *seat) }).collect()
     }
 
     /// The supers that got no file lately, so they may be refused.
@@ -166,33 +163,9 @@ impl ChangedFiles {
     }
 
     /// Each file has its own alert, because hooks get no message about an alert whose text changes.
-    pub(super) fn alerts(&self) -> Vec<Alert> {
-        let named = self.last_failed.iter().take(NAMED_FILES);
-        let mut alerts: Vec<Alert> = named.map(|(path, _)| alert(path).about(path)).collect();
-
+    pub(super) fn problems(&self) -> impl Iterator<Item = CheckProblem> {
+        let named = self.last_failed.iter().take(NAMED_FILES).map(|(path, _)| CheckProblem::ChangedFile(path.clone()));
         let further = self.last_failed.len().saturating_sub(NAMED_FILES);
-        if further > 0 {
-            alerts.push(alert(&pluralize(&further, "further file", "further files")).about(FURTHER_FILES));
-        }
-        alerts
+        named.chain((further > 0).then_some(CheckProblem::FurtherFiles(further)))
     }
-}
-
-fn refusal_alert(name: &str) -> Alert {
-    let alert = AlertCode::ChecksDisagree.alert(
-        format!("most mirrors refuse {name} the files that other supers get"),
-        "check that super's `checks.secret_file`, and whether the mirrors or a proxy block its address; `pingward check URL` \
-         there tries a service",
-    );
-    alert.about(name)
-}
-
-fn alert(files: &str) -> Alert {
-    AlertCode::ChecksExcused.alert(
-        format!("most mirrors lack or have replaced {files}"),
-        "the origin has probably changed. Remove each such path from `files` in the check's config, or correct its \
-         hash, and activate that config with `pingward policy stage check`. Until then, only the mirrors that \
-         lost the file before most others get strikes. They leave the pool, and so do mirrors with other content while \
-         any mirror passes",
-    )
 }

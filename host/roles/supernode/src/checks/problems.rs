@@ -4,11 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use api::view::{Alert, AlertCode, OldPoolView};
-use kernel::base::format::pluralize;
+use api::view::{AlertCode, OldPoolView};
 use kernel::checks::CheckMode;
 use kernel::checks::files::changed_file;
-use kernel::checks::pool::PASS_ROUNDS;
 use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
 use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
 use kernel::members::Member;
@@ -20,8 +18,9 @@ use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::{Label, Series};
 
 use super::changed_files::ChangedFiles;
+use super::facts::{CheckProblem, OutcomeCounts, Reason};
 use super::super_name;
-use crate::findings::{Findings, LASTING_ROUNDS};
+use crate::findings::{Answer, Answers, LASTING_ROUNDS};
 use crate::metrics::gauge_value;
 
 /// A super has many void checks if they are at least its checks divided by this.
@@ -39,39 +38,10 @@ const ROUND_ALERTS: [AlertCode; 6] = [
     AlertCode::PoolOld,
 ];
 
-/// The reasons for a void check that have nothing to do with the node's address.
-const OWN_TROUBLES: [HostReason; 6] = [
-    HostReason::Busy,
-    HostReason::WrongClock,
-    HostReason::Inconclusive,
-    HostReason::TimeJumped,
-    HostReason::NoAuthorities,
-    HostReason::NoSecret,
-];
-
-/// Members by the merged outcome of their checks in a round.
-#[derive(Clone, Copy, Debug)]
-struct OutcomeCounts {
-    passed: usize,
-    failed: usize,
-    unknown: usize,
-}
-
-impl OutcomeCounts {
-    fn of(merged: &[CheckOutcome]) -> Self {
-        Self {
-            passed: merged.iter().filter(|outcome| **outcome == CheckOutcome::Passed).count(),
-            failed: merged.iter().filter(|outcome| **outcome == CheckOutcome::Failed).count(),
-            unknown: merged.iter().filter(|outcome| **outcome == CheckOutcome::Unknown).count(),
-        }
-    }
-}
-
-/// A problem of the last round.
+/// A problem of the last round, and for how many rounds it has lasted.
 #[derive(Debug)]
-struct CheckProblem {
-    alert: Alert,
-    /// For how many rounds it has lasted.
+struct CountedProblem {
+    problem: CheckProblem,
     rounds: u32,
 }
 
@@ -90,7 +60,7 @@ pub struct CheckHealth {
     members: Option<OutcomeCounts>,
     pool_members: Option<usize>,
     expiring_certificates: Option<usize>,
-    pub alerts: Vec<Alert>,
+    problems: Vec<CheckProblem>,
     /// Whether there is something to check, but the last round has no results.
     lacks_results: bool,
     unknown: Vec<UnknownProblem>,
@@ -105,9 +75,9 @@ pub struct CheckWatch {
     members: Option<OutcomeCounts>,
     pool_members: Option<usize>,
     expiring_certificates: Option<usize>,
-    problems: Vec<CheckProblem>,
+    problems: Vec<CountedProblem>,
     /// The problems of the last round that the alerts about other problems replace.
-    hidden: Vec<Alert>,
+    hidden: Vec<CheckProblem>,
     changed_files: ChangedFiles,
 }
 
@@ -125,9 +95,9 @@ impl CheckWatch {
 
         let row = &state.slot(Slot::Check).row;
         let has_component = row.active.is_some() || row.scheduled.is_some_and(|next| next.policy.is_some());
-        let mut alerts = Vec::from_iter(missing_checks(state, mode, has_component));
-        let lasting = self.problems.iter().filter(|problem| problem.rounds >= LASTING_ROUNDS);
-        alerts.extend(lasting.map(|problem| problem.alert.clone()));
+        let mut problems = Vec::from_iter(missing_checks(state, mode, has_component));
+        let lasting = self.problems.iter().filter(|counted| counted.rounds >= LASTING_ROUNDS);
+        problems.extend(lasting.map(|counted| counted.problem.clone()));
 
         let expects_results = mode != CheckMode::Off && has_component && !state.queue.is_empty();
         let lacks_results = expects_results && latest.is_none_or(|checked| checked.checks.seats.is_empty());
@@ -137,7 +107,7 @@ impl CheckWatch {
             members: self.members,
             pool_members: self.pool_members,
             expiring_certificates: self.expiring_certificates,
-            alerts,
+            problems,
             lacks_results,
             unknown,
         }
@@ -145,11 +115,10 @@ impl CheckWatch {
 
     fn unknown(&self, state: &State, checked: &CheckedRound) -> Vec<UnknownProblem> {
         let mut unknown = Vec::new();
-        let recent = self.problems.iter().filter(|problem| problem.rounds < LASTING_ROUNDS);
-        for alert in recent.map(|problem| &problem.alert).chain(&self.hidden) {
-            if let Some(code) = AlertCode::parse(&alert.code) {
-                unknown.push(UnknownProblem { code, about: alert.about.clone() });
-            }
+        let recent = self.problems.iter().filter(|counted| counted.rounds < LASTING_ROUNDS);
+        for problem in recent.map(|counted| &counted.problem).chain(&self.hidden) {
+            let (code, about) = problem.identity();
+            unknown.push(UnknownProblem { code, about: about.to_owned() });
         }
 
         for about in self.changed_files.unknown() {
@@ -173,7 +142,7 @@ impl CheckWatch {
         let pool_members = state.pool().len();
         self.spot_checked = state.meta.spot_checked;
         self.pool_members = Some(pool_members);
-        self.problems.retain(|problem| pool_members == 0 || problem.alert.code != AlertCode::PoolEmpty.name());
+        self.problems.retain(|counted| pool_members == 0 || !matches!(counted.problem, CheckProblem::EmptyPool(_)));
     }
 
     fn evaluate(&mut self, state: &State, checked: &CheckedRound) {
@@ -182,7 +151,7 @@ impl CheckWatch {
         let merged: Vec<CheckOutcome> = (0..checked.queue.len()).map(|at| checks.outcome(at)).collect();
         let members = OutcomeCounts::of(&merged);
 
-        let mut problems = Vec::new();
+        let mut problems: Vec<CheckProblem> = Vec::new();
         for (seat, columns) in &checks.seats {
             problems.extend(many_void(state, checks, *seat, columns));
             problems.extend(disagreement(state, checked, *seat, columns));
@@ -190,26 +159,26 @@ impl CheckWatch {
 
         // If every super has many void checks, their alerts say enough.
         let mut hidden = Vec::new();
-        let void_supers = problems.iter().filter(|alert| alert.code == AlertCode::ChecksVoid.name()).count();
+        let void_supers = problems.iter().filter(|problem| matches!(problem, CheckProblem::ManyVoid { .. })).count();
         let list = if void_supers < checks.seats.len() { &mut problems } else { &mut hidden };
         list.extend(ungraded(state, checked, &merged));
 
         // The alerts about a common cause and an old pool would come and go with the file that a round asks for.
         let has_changed_file = self.changed_files.update(state, checked);
-        problems.extend(self.changed_files.alerts());
+        problems.extend(self.changed_files.problems());
         let mut refused = self.changed_files.refused_supers(state);
-        refused.retain(|alert| !problems.iter().any(|other| other.is_same_problem(alert)));
+        refused.retain(|problem| problems.iter().all(|other| other.identity() != problem.identity()));
         problems.extend(refused);
         let list = if has_changed_file { &mut hidden } else { &mut problems };
         list.extend(common_cause(state, checked));
-        list.extend(OldPoolView::of(state).map(|old| old_pool(&old)));
+        list.extend(OldPoolView::of(state).map(CheckProblem::OldPool));
 
         problems.extend(faults(checks));
         if pool_members == 0 && checks.policy.is_some() && !merged.is_empty() {
-            problems.push(empty_pool(members));
+            problems.push(CheckProblem::EmptyPool(members));
         }
 
-        self.problems = problems.into_iter().map(|alert| self.count_rounds(alert)).collect();
+        self.problems = problems.into_iter().map(|problem| self.count_rounds(problem)).collect();
         self.hidden = hidden;
 
         self.round = checked.round;
@@ -221,10 +190,10 @@ impl CheckWatch {
     }
 
     /// Counts the rounds of a problem, including the round that is being evaluated.
-    fn count_rounds(&self, alert: Alert) -> CheckProblem {
-        let before = self.problems.iter().find(|problem| problem.alert.is_same_problem(&alert));
-        let rounds = before.map_or(1, |problem| problem.rounds.saturating_add(1));
-        CheckProblem { alert, rounds }
+    fn count_rounds(&self, problem: CheckProblem) -> CountedProblem {
+        let before = self.problems.iter().find(|counted| counted.problem.identity() == problem.identity());
+        let rounds = before.map_or(1, |counted| counted.rounds.saturating_add(1));
+        CountedProblem { problem, rounds }
     }
 }
 
@@ -232,38 +201,16 @@ fn has_results(checks: &CheckReport, seat: Seat) -> bool {
     checks.seats.iter().any(|(other, _)| *other == seat)
 }
 
-/// The alert for a cluster that needs checks and makes none.
-fn missing_checks(state: &State, mode: CheckMode, has_component: bool) -> Option<Alert> {
+/// A cluster that needs checks and makes none.
+fn missing_checks(state: &State, mode: CheckMode, has_component: bool) -> Option<CheckProblem> {
     if mode == CheckMode::Off {
         let listed = state.queued().filter(|(_, member)| member.is_listed()).count();
-        return (listed > 0).then(|| checks_off(listed, has_component));
+        return (listed > 0).then_some(CheckProblem::ChecksOff { listed, has_component });
     }
 
     // A new cluster compiles the component of its config file before its first round.
     let has_begun = state.meta.settled > RoundId(0);
-    (!has_component && has_begun).then(|| no_component(mode))
-}
-
-/// Listed members get no pings, so nothing observes them while checks are off.
-fn checks_off(listed: usize, has_component: bool) -> Alert {
-    let first = if has_component {
-        ""
-    } else {
-        "choose a check, as with `pingward policy stage check builtin:check-http --activate`, and "
-    };
-    AlertCode::CheckMissing.alert(
-        format!("checks.mode is off, so nothing checks the {} from lists", pluralize(&listed, "node", "nodes")),
-        format!("{first}run `pingward cluster set checks.mode observe`"),
-    )
-}
-
-fn no_component(mode: CheckMode) -> Alert {
-    let effect = if mode == CheckMode::Enforce { "no node counts as up" } else { "nothing is checked" };
-    AlertCode::CheckMissing.alert(
-        format!("checks.mode is {mode}, but the slot `check` has no component, so {effect}"),
-        "choose one, as with `pingward policy stage check builtin:check-http --activate`, or run `pingward cluster set \
-         checks.mode off`",
-    )
+    (!has_component && has_begun).then_some(CheckProblem::NoComponent(mode))
 }
 
 /// Whether a check does not count. Faults have their own alert, and a replacement is no trouble.
@@ -277,7 +224,7 @@ fn ungraded(
     state: &State,
     CheckedRound { queue, checks, .. }: &CheckedRound,
     merged: &[CheckOutcome],
-) -> Option<Alert> {
+) -> Option<CheckProblem> {
     let mut names = Vec::new();
     let mut verdicts = Vec::new();
     for (at, (node, outcome)) in queue.iter().zip(merged).enumerate() {
@@ -292,27 +239,11 @@ fn ungraded(
         }
     }
 
-    let verdict = commonest(&verdicts)?;
-    let cure = if OWN_TROUBLES.iter().any(|reason| reason.code() == verdict.reason) {
-        format!("the cause lies with the super that checked it: {}", cure_of_super(verdict))
-    } else {
-        "correct its address, or let a super reach it".to_owned()
-    };
-
-    let reason = reason_clause(state, checks, verdict);
-    let more = if verdicts.len() > names.len() {
-        format!(" and {} more", verdicts.len() - names.len())
-    } else {
-        String::new()
-    };
-    let alert = AlertCode::ChecksVoid.alert(
-        format!("no super can judge the service of {}{more}{reason}", names.join(", ")),
-        format!("such a node gets neither traffic nor strikes. `pingward explain NODE` shows its checks; {cure}"),
-    );
-    Some(alert.about("single nodes"))
+    let reason = reason(state, checks, commonest(&verdicts)?);
+    Some(CheckProblem::Ungraded { names, count: verdicts.len(), reason })
 }
 
-fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckColumns) -> Option<CheckProblem> {
     let void: Vec<Verdict> = columns.results().map(|result| result.verdict).filter(is_void).collect();
     let all = columns.results().count();
     // Without its secret a super checks nobody, even if few members have a service.
@@ -322,54 +253,12 @@ fn many_void(state: &State, checks: &CheckReport, seat: Seat, columns: &CheckCol
         None if void.len() * VOID_DIVISOR >= all => commonest(&void)?,
         None => return None,
     };
-    let name = super_name(state, seat);
-
-    let cure = cure_of_super(verdict);
-    let summary =
-        format!("{} of {all} checks by {name} do not count{}", void.len(), reason_clause(state, checks, verdict));
-    let hint = format!(
-        "{cure}. The results of other supers still count. A node without any result does not pass, gets no strike, and \
-         leaves the pool after {PASS_ROUNDS} rounds if others work"
-    );
-    Some(AlertCode::ChecksVoid.alert(summary, hint).about(name))
-}
-
-/// What helps a super whose checks end with this verdict.
-fn cure_of_super(verdict: Verdict) -> &'static str {
-    let cures = [
-        (
-            HostReason::AddressNotAllowed,
-            "if the nodes are in a private network, add it to `checks.allow_networks` in that super's config, and \
-             reload it",
-        ),
-        (HostReason::NoRoute, "give that super a route to the nodes' addresses, also for IPv6"),
-        (HostReason::Unresolved, "check that super's resolver, and the names of the approved endpoints"),
-        (
-            HostReason::Busy,
-            "give that super more CPU time and open files, or run `pingward cluster set` for a longer \
-             round.interval_ms or a shorter checks.timeout_ms",
-        ),
-        (HostReason::WrongClock, "`pingward status` on that super shows which time is wrong"),
-        (HostReason::Inconclusive, "check the load of that super's uplink, and its clock"),
-        (HostReason::TimeJumped, "set the supers' clocks, or confirm the time as the alert `time_jumped` describes"),
-        (HostReason::NoAuthorities, "install `ca-certificates` on that super, or correct its SSL_CERT_FILE"),
-        (
-            HostReason::NoSecret,
-            "set `checks.secret_file` on that super, and reload it; `pingward doctor` there tests the file",
-        ),
-    ];
-    match cures.into_iter().find(|(reason, _)| reason.code() == verdict.reason) {
-        Some((_, cure)) => cure,
-        None if verdict.is_by_component() => {
-            "the replies permit no judgement: check that super's clock and the load of its uplink, and the clock of the \
-             services' origin"
-        }
-        None => "see the log of that super",
-    }
+    let reason = reason(state, checks, verdict);
+    Some(CheckProblem::ManyVoid { name: super_name(state, seat), void: void.len(), all, reason })
 }
 
 /// A super that fails at least two, and more than half, of the members that other supers pass.
-fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &CheckColumns) -> Option<Alert> {
+fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &CheckColumns) -> Option<CheckProblem> {
     let checks = &checked.checks;
     let len = checked.queue.len();
 
@@ -384,22 +273,12 @@ fn disagreement(state: &State, checked: &CheckedRound, seat: Seat, columns: &Che
     if failed < 2 || 2 * failed <= shared {
         return None;
     }
-    let verdict = commonest(&verdicts)?;
-
-    let name = super_name(state, seat);
-    let example = reason_clause(state, checks, verdict);
-    let summary = format!("{failed} of {shared} services that pass at other supers fail at {name}{example}");
+    let reason = reason(state, checks, commonest(&verdicts)?);
 
     let failures = (0..len).filter(|at| has_failed(columns, *at));
     let at_other_address = failures.filter(|at| passes_at_other_address(state, checked, columns, *at)).count();
-    let hint = if 2 * at_other_address > failed {
-        "the nodes connect to that super from other addresses, as with IPv4 and IPv6, and the pool lists those that \
-         pass. Owners can serve at both, or set `follower.connect_from`. If they serve at both, check that super's firewall"
-    } else {
-        "check that super's clock, firewall, `checks.allow_ports` and `checks.secret_file`; `pingward check URL` there tries a service"
-    };
-
-    Some(AlertCode::ChecksDisagree.alert(summary, hint).about(name))
+    let is_by_address = 2 * at_other_address > failed;
+    Some(CheckProblem::Disagreement { name: super_name(state, seat), failed, shared, is_by_address, reason })
 }
 
 /// Whether the member at a position passes at another super than `seat`.
@@ -427,7 +306,7 @@ fn passes_at_other_address(state: &State, checked: &CheckedRound, columns: &Chec
 }
 
 /// Failures that give no strike because other services show their cause too. In suspect rounds, another alert applies.
-fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<Alert> {
+fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound) -> Option<CheckProblem> {
     if state.meta.suspect {
         return None;
     }
@@ -441,22 +320,8 @@ fn common_cause(state: &State, CheckedRound { queue, checks, .. }: &CheckedRound
         }
     }
 
-    let count = verdicts.len();
-    let verdict = commonest(&verdicts)?;
-    let example = reason_clause(state, checks, verdict);
-    // Only a reply can show that an origin has stopped.
-    let suspect = if verdict.is_by_component() { "the origin of the services" } else { "that the services run" };
-
-    Some(AlertCode::ChecksExcused.alert(
-        format!(
-            "{count} of {} services fail without a strike, because most services changed in the same way{example}",
-            queue.len()
-        ),
-        format!(
-            "check {suspect}, and the supers' clocks, network and certificate authorities. If the owners are at \
-             fault, run `pingward rounds accept`"
-        ),
-    ))
+    let reason = reason(state, checks, commonest(&verdicts)?);
+    Some(CheckProblem::CommonCause { count: verdicts.len(), all: queue.len(), reason })
 }
 
 /// A member that only catches up after a common cause is excused too, but then the operator has nothing to repair.
@@ -465,10 +330,8 @@ fn shows_common_cause(member: &Member, state: &State) -> bool {
     failure.is_some_and(|failure| failure.is_shared()) && state.facts_of(member).has_excuse(ExcuseKind::CommonCause)
 }
 
-/// The end of a summary with the text of the commonest reason; empty if the verdict has none.
-fn reason_clause(state: &State, checks: &CheckReport, verdict: Verdict) -> String {
-    let reason = verdict.text(reasons_of(state, checks));
-    if reason.is_empty() { reason } else { format!("; commonest reason: {reason}") }
+fn reason(state: &State, checks: &CheckReport, verdict: Verdict) -> Reason {
+    Reason { verdict, text: verdict.text(reasons_of(state, checks)) }
 }
 
 /// The texts of the component that made these checks.
@@ -478,30 +341,10 @@ pub(super) fn reasons_of<'a>(state: &'a State, checks: &CheckReport) -> &'a [Str
 }
 
 /// Faults on a minority of the replies. They cause no rollback, so the members with such replies would stay unknown.
-fn faults(checks: &CheckReport) -> Option<Alert> {
+fn faults(checks: &CheckReport) -> Option<CheckProblem> {
     let results = checks.seats.iter().flat_map(|(_, columns)| columns.results());
     let faults = results.filter(|result| result.verdict.reason == HostReason::Fault.code()).count();
-    (faults > 0 && checks.fault.is_none()).then(|| {
-        AlertCode::CheckFaults.alert(
-            format!("the check component fails on some replies; checks that did not count in the last round: {faults}"),
-            "the supers' logs have the fault; correct the component, so that it judges every reply",
-        )
-    })
-}
-
-fn empty_pool(OutcomeCounts { passed, failed, unknown }: OutcomeCounts) -> Alert {
-    AlertCode::PoolEmpty.alert(
-        format!("the pool is empty; nodes in the last round: {passed} passed, {failed} failed, {unknown} unknown"),
-        "`pingward explain NODE` shows why a node is not in the pool",
-    )
-}
-
-fn old_pool(old: &OldPoolView) -> Alert {
-    AlertCode::PoolOld.alert(
-        format!("the pool is old, from round {}: {}", old.since_round, old.text),
-        "clients may be sent to stale or dead services. `pingward pool` marks the old entries, and `pingward explain NODE` \
-         shows their checks",
-    )
+    (faults > 0 && checks.fault.is_none()).then_some(CheckProblem::Faults(faults))
 }
 
 /// A verdict with the reason that most verdicts have.
@@ -514,24 +357,21 @@ fn commonest(verdicts: &[Verdict]) -> Option<Verdict> {
 }
 
 impl CheckHealth {
-    pub(crate) fn findings(&self) -> Findings {
-        let mut findings = Findings::default();
-        findings.extend(self.alerts.iter().cloned());
-        findings.rule_out_others(AlertCode::CheckMissing, true);
+    pub(crate) fn answers(&self, code: AlertCode) -> Answers<&CheckProblem> {
+        let present = self.with_code(code).map(|problem| (problem.identity().1, Answer::Present(problem)));
+        let unknown = self.unknown.iter().filter(|it| it.code == code).map(|it| (it.about.as_str(), Answer::Unknown));
+        let all: Answers<_> = present.chain(unknown).collect();
+        all.conclusive_if(!self.lacks_results || !ROUND_ALERTS.contains(&code))
+    }
 
-        for code in ROUND_ALERTS {
-            findings.rule_out_others(code, !self.lacks_results);
-        }
-        for UnknownProblem { code, about } in &self.unknown {
-            findings.note_unknown(*code, about);
-        }
-        findings
+    fn with_code(&self, code: AlertCode) -> impl Iterator<Item = &CheckProblem> {
+        self.problems.iter().filter(move |problem| problem.identity().0 == code)
     }
 
     pub fn add_to(&self, series: &mut Series) {
         let modes = CheckMode::NAMES.map(|name| (name, usize::from(name == self.mode.name())));
         series.add("checks_mode", "1 for the value of the setting checks.mode", gauges("mode", modes));
-        if self.mode == CheckMode::Off && self.alerts.is_empty() {
+        if self.mode == CheckMode::Off && self.problems.is_empty() {
             return;
         }
 
@@ -550,12 +390,8 @@ impl CheckHealth {
         }
 
         let codes = ROUND_ALERTS.into_iter().chain([AlertCode::CheckMissing]);
-        let problems = gauges("kind", codes.map(|code| (code.name(), self.count_alerts(code))));
+        let problems = gauges("kind", codes.map(|code| (code.name(), self.with_code(code).count())));
         series.add("check_problems", "Problems of the checks, by the code of their alert", problems);
-    }
-
-    fn count_alerts(&self, code: AlertCode) -> usize {
-        self.alerts.iter().filter(|alert| alert.code == code.name()).count()
     }
 }
 

@@ -329,11 +329,12 @@ fn log_result(slot: Slot, source: &PolicySource, outcome: &ProposalResult) {
             }
         }
         ProposalResult::Waiting(waiting @ Waiting { obstacle: Obstacle::Concerns(_), .. }) => {
-            let (why, hint) = waiting.status_and_remedy();
+            let (why, remedy) = waiting.status_and_remedy();
+            let hint = remedy.to_string();
             tracing::warn!(slot, component, why, hint, "policy needs a confirmation; keeping the active policy");
         }
         ProposalResult::Waiting(waiting) => {
-            let why = waiting.alert().summary;
+            let why = waiting.to_string();
             tracing::info!(slot, component, why, "policy change pending; keeping the active policy meanwhile");
         }
         ProposalResult::Refused { findings, .. } => {

@@ -2,20 +2,18 @@
 
 use std::time::Duration;
 
-use api::view::{Alert, AlertCode};
 use kernel::operator::config_file::{FileKey, FileValue, Hold, UnappliedEdit};
 use kernel::policies::approval::ApprovalError;
-use kernel::{Rejection, State};
+use kernel::policies::interface::Slot;
+use kernel::{NodeId, Rejection, State};
 use server::NotLoaded;
 
 use super::config_file::{LoadedFile, command_for};
-use super::{Obstacle, PolicyManager, ProposalResult, Waiting, describe_rejection};
-use crate::findings::Findings;
+use super::{Obstacle, PolicyManager, ProposalResult, Waiting};
+use crate::findings::{Answer, Answers};
 
 /// A busy machine can take this long to compile a large component.
 const STAGING_TIME: Duration = Duration::from_secs(300);
-/// An alert describes this many problems, and counts the others.
-const NAMED_PROBLEMS: usize = 8;
 
 /// The edits that have not applied.
 #[derive(Clone, Debug, Default)]
@@ -23,9 +21,9 @@ pub struct FileAlerts {
     /// Policies that wait for approvers, supers or validators.
     pub waiting: Vec<Waiting>,
     /// The other edits in the cluster's state, which all supers know.
-    pub not_applied: Option<Alert>,
+    pub not_applied: Option<SharedEdits>,
     /// The edits that only this super knows.
-    pub not_loaded: Option<Alert>,
+    pub not_loaded: Option<LocalProblems>,
     /// Whether this super is still compiling a policy, and so cannot tell whether that edit applies.
     pub is_staging: bool,
 }
@@ -44,11 +42,11 @@ impl FileAlerts {
                 Some(policy) => waiting.push(policy),
                 None if is_being_staged(file, edit) => is_staging = true,
                 None if edit.supers == [node] && !state.accepts_file_of(node) => {
-                    local.push(describe(state, file, edit));
+                    local.push(LocalProblem::Edit(edit_facts(state, file, edit)));
                 }
                 None => {
                     is_first_hand |= own_result(file, edit).is_some();
-                    shared.push(describe(state, file, edit));
+                    shared.push(edit_facts(state, file, edit));
                 }
             }
         }
@@ -57,29 +55,84 @@ impl FileAlerts {
             // A policy that takes long to compile can still be rejected.
             is_staging: is_staging || waiting.iter().any(|policy| policy.obstacle == Obstacle::Compiling),
             waiting,
-            not_applied: combine(AlertCode::ConfigNotApplied, &shared).map(|alert| Alert { is_first_hand, ..alert }),
-            not_loaded: combine(AlertCode::ConfigNotLoaded, &local),
+            not_applied: (!shared.is_empty()).then_some(SharedEdits { edits: shared, is_first_hand }),
+            not_loaded: (!local.is_empty()).then_some(LocalProblems(local)),
         }
     }
 
-    pub fn alerts(&self) -> impl Iterator<Item = Alert> {
-        self.waiting.iter().map(Waiting::alert).chain(self.not_applied.clone()).chain(self.not_loaded.clone())
+    pub(crate) fn policy_unapproved(&self) -> Answers<&Waiting> {
+        let all: Answers<_> = self.waiting.iter().map(|policy| (policy.slot, Answer::Present(policy))).collect();
+        all.conclusive_if(!self.is_staging)
     }
 
-    pub(crate) fn findings(&self) -> Findings {
-        let mut findings = Findings::default();
-        findings.extend(self.alerts());
-        for code in [AlertCode::PolicyUnapproved, AlertCode::ConfigNotApplied, AlertCode::ConfigNotLoaded] {
-            findings.rule_out_others(code, !self.is_staging);
-        }
-        findings
+    pub(crate) fn config_not_applied(&self) -> Answer<&SharedEdits> {
+        self.not_applied.as_ref().map_or(Answer::absent_if(!self.is_staging), Answer::Present)
+    }
+
+    pub(crate) fn config_not_loaded(&self) -> Answer<&LocalProblems> {
+        self.not_loaded.as_ref().map_or(Answer::absent_if(!self.is_staging), Answer::Present)
     }
 }
 
-/// One part of an alert.
-struct FileProblem {
-    what: String,
-    remedy: String,
+#[derive(Clone, Debug)]
+pub struct SharedEdits {
+    pub(crate) edits: Vec<Edit>,
+    /// Whether this super has tried one of them, and so knows more than the leader.
+    pub(crate) is_first_hand: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct LocalProblems(pub(crate) Vec<LocalProblem>);
+
+/// Visitors can read alerts, and an error may quote a secret of the file. So these facts have no error.
+#[derive(Clone, Debug)]
+pub(crate) enum LocalProblem {
+    File(NotLoaded),
+    /// The component of a slot cannot be read.
+    Unreadable {
+        slot: Slot,
+        has_active: bool,
+    },
+    Edit(Edit),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Edit {
+    pub kind: EditKind,
+    pub key: FileKey,
+    /// The names of the supers whose files have it; `None` for this super while it has no seat.
+    pub supers: Vec<Option<String>>,
+    /// The command that gives the cluster this value.
+    pub command: String,
+    pub cause: EditCause,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum EditKind {
+    Default,
+    Deletion,
+    FirstValue,
+    Change,
+}
+
+/// Why an edit has not applied.
+#[derive(Clone, Debug)]
+pub(crate) enum EditCause {
+    Held(Hold),
+    Approvers {
+        number: u64,
+        signed: u32,
+        needed: u32,
+        missing: Vec<String>,
+    },
+    SettingsRejected(Box<Rejection>),
+    NoAnswer,
+    CheckHasNoDefault,
+    PolicyRejected(Vec<String>),
+    PolicyWaits(Waiting),
+    Staging,
+    /// Only a super with that file knows what has become of the policy.
+    KnownElsewhere,
 }
 
 impl PolicyManager {
@@ -118,115 +171,56 @@ fn waiting_policy(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Opt
     }
 }
 
-fn describe(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> FileProblem {
-    let command = command_for(&edit.key, &edit.entry, &file.policies);
-    let confirm = format!("to apply it, run `{command}`; otherwise write the cluster's value into the file");
-    let (why, remedy) = match (edit.hold, &edit.key) {
-        (Some(Hold::OtherFiles), _) => (
-            "it may be an old copy, because other supers' files have another value".into(),
-            format!("edit and reload their files too, or run `{command}`"),
-        ),
-        (Some(Hold::LaterDecision), _) => ("it may be an old copy, and would undo a later decision".into(), confirm),
-        (Some(Hold::UnknownAge), _) => {
-            ("it was made before all supers were upgraded, or before this one voted".into(), confirm)
-        }
-        (Some(Hold::FirstFiles), _) => (
-            "the cluster has never had it, and the file with which a super joins or restores is no edit".into(),
-            confirm,
-        ),
-        (None, FileKey::Setting(_)) => why_settings_wait(state),
-        (None, FileKey::Policy(_)) if edit.entry.effective == FileValue::Absent => {
-            ("a check has no default, so it still runs".into(), format!("put the section back, or run `{command}`"))
-        }
-        (None, FileKey::Policy(_)) => match own_result(file, edit) {
-            Some(ProposalResult::Refused { findings, .. }) => {
-                (format!("the policy is rejected: {}", findings.join("; ")), "correct the file, and reload it".into())
-            }
-            Some(ProposalResult::Waiting(waiting)) => {
-                let (status, remedy) = waiting.status_and_remedy();
-                (format!("the policy {status}"), remedy)
-            }
-            _ if edit.supers.contains(&file.reading.node) => (
-                "this super is still staging the policy".into(),
-                "see its log, and check the load of its machine".into(),
-            ),
-            _ => (
-                "the policy is rejected, waits for a confirmation, or is still being staged".into(),
-                "see `pingward status` on a super with that file; start it if it is down".into(),
-            ),
-        },
+fn edit_facts(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> Edit {
+    let name = |node: &NodeId| {
+        state.meta.seats.iter().find(|row| row.holder.node == *node).map(|row| row.holder.display_name())
     };
-
-    let name = |node| {
-        let seat = state.meta.seats.iter().find(|row| row.holder.node == node);
-        seat.map_or_else(|| "this super".into(), |row| row.holder.display_name())
-    };
-    let supers = edit.supers.iter().copied().map(name).collect::<Vec<_>>().join(", ");
-
     let kind = match (&edit.entry.written, &edit.key) {
         // A new cluster gets the default of a section that its file never had.
-        (FileValue::Absent, FileKey::Policy(slot)) if state.slot(*slot).row.target().is_none() => "default",
-        (FileValue::Absent, _) => "deletion",
-        _ if edit.hold == Some(Hold::FirstFiles) => "value",
-        _ => "edit",
+        (FileValue::Absent, FileKey::Policy(slot)) if state.slot(*slot).row.target().is_none() => EditKind::Default,
+        (FileValue::Absent, _) => EditKind::Deletion,
+        _ if edit.hold == Some(Hold::FirstFiles) => EditKind::FirstValue,
+        _ => EditKind::Change,
     };
 
-    FileProblem {
-        what: format!("the {kind} of {} in the config file of {supers} has not applied: {why}", edit.key),
-        remedy,
+    Edit {
+        kind,
+        key: edit.key.clone(),
+        supers: edit.supers.iter().map(name).collect(),
+        command: command_for(&edit.key, &edit.entry, &file.policies),
+        cause: edit_cause(state, file, edit),
     }
 }
 
-/// The cause and its remedy.
-fn why_settings_wait(state: &State) -> (String, String) {
-    let changes = state.pending_file_settings();
-    match state.check_file_settings(&changes) {
-        Err(Rejection::Approval(ApprovalError::Requested { number, signed, needed, missing, .. })) => (
-            format!("request {number} has {signed} of {needed} approvals"),
-            format!("approvers ({}) run `pingward approve {number} --key FILE`", missing.join(", ")),
-        ),
-        Err(reject) if !changes.is_empty() => (describe_rejection(&reject), "correct the file, and reload it".into()),
-        Ok(()) | Err(_) => ("the group has not answered".into(), "start the supers that are down".into()),
+fn edit_cause(state: &State, file: &LoadedFile, edit: &UnappliedEdit) -> EditCause {
+    if let Some(hold) = edit.hold {
+        return EditCause::Held(hold);
+    }
+    if matches!(edit.key, FileKey::Setting(_)) {
+        let changes = state.pending_file_settings();
+        return match state.check_file_settings(&changes) {
+            Err(Rejection::Approval(ApprovalError::Requested { number, signed, needed, missing, .. })) => {
+                EditCause::Approvers { number, signed, needed, missing }
+            }
+            Err(rejection) if !changes.is_empty() => EditCause::SettingsRejected(Box::new(rejection)),
+            Ok(()) | Err(_) => EditCause::NoAnswer,
+        };
+    }
+
+    match own_result(file, edit) {
+        _ if edit.entry.effective == FileValue::Absent => EditCause::CheckHasNoDefault,
+        Some(ProposalResult::Refused { findings, .. }) => EditCause::PolicyRejected(findings.clone()),
+        Some(ProposalResult::Waiting(waiting)) => EditCause::PolicyWaits(waiting.clone()),
+        _ if edit.supers.contains(&file.reading.node) => EditCause::Staging,
+        _ => EditCause::KnownElsewhere,
     }
 }
 
-/// Visitors can read alerts, and an error may quote a secret of the file. So only `config check` and the log show it.
-fn load_problems(state: &State, file: &LoadedFile) -> Vec<FileProblem> {
-    let invalid =
-        |what| FileProblem { what, remedy: "`pingward config check` says why; correct it, and reload".into() };
-    let of_file = file.not_loaded.iter().map(|not_loaded| match not_loaded {
-        NotLoaded::Invalid(keys) => {
-            let keys = if keys.is_empty() { String::new() } else { format!(" (it changes {})", keys.join(", ")) };
-            invalid(format!("this super has not loaded its config file, and would not start with it{keys}"))
-        }
-        NotLoaded::NeedsRestart(keys) => FileProblem {
-            what: format!("the edit of {} in this super's config file needs a restart", keys.join(", ")),
-            remedy: "restart this super".into(),
-        },
-    });
-
+fn load_problems(state: &State, file: &LoadedFile) -> Vec<LocalProblem> {
     let unreadable = file.policies.iter().filter(|(_, policy)| policy.change.is_none());
-    let of_components = unreadable.map(|(slot, _)| {
-        let mut problem =
-            invalid(format!("this super cannot read the component of [policy.{slot}] in its config file"));
-        if state.slot(*slot).row.active.is_some() {
-            problem.remedy.push_str(&format!(
-                ". If the file is lost, `pingward policy restore-file {slot}` writes the active component there"
-            ));
-        }
-        problem
-    });
-    of_file.chain(of_components).collect()
-}
-
-fn combine(code: AlertCode, problems: &[FileProblem]) -> Option<Alert> {
-    let named = problems.iter().take(NAMED_PROBLEMS);
-    let (mut whats, mut remedies): (Vec<_>, Vec<_>) = named.map(|it| (it.what.clone(), it.remedy.as_str())).unzip();
-    if problems.len() > NAMED_PROBLEMS {
-        whats.push(format!("and {} more", problems.len() - NAMED_PROBLEMS));
-    }
-    remedies.dedup();
-    (!problems.is_empty()).then(|| code.alert(whats.join("; "), remedies.join("; ")))
+    let of_components = unreadable
+        .map(|(slot, _)| LocalProblem::Unreadable { slot: *slot, has_active: state.slot(*slot).row.active.is_some() });
+    file.not_loaded.iter().cloned().map(LocalProblem::File).chain(of_components).collect()
 }
 
 #[cfg(test)]
@@ -235,7 +229,6 @@ mod tests {
 
     use config::{Component, PolicySource};
     use kernel::operator::config_file::{FileEntry, FileReading};
-    use kernel::policies::interface::Slot;
     use kernel::{AuthMethod, LogIndex, Operation, testing};
 
     use super::super::config_file::FilePolicy;

@@ -1,6 +1,11 @@
-//! What a policy waits for before the cluster activates it, and the alert that reports it.
+//! What a policy waits for before the cluster activates it.
 
-use api::view::{Alert, AlertCode, PolicyConcern};
+use std::fmt;
+
+use api::action::ActionKind::{ApprovePolicy, ConfirmConcerns, ListPolicies};
+use api::action::Hint;
+use api::hint;
+use api::view::PolicyConcern;
 use kernel::policies::approval::ApprovalError;
 use kernel::policies::interface::Slot;
 use kernel::{Digest, Rejection, State};
@@ -51,50 +56,45 @@ impl Obstacle {
     }
 }
 
-impl Waiting {
-    /// What is missing, and how to provide it.
-    pub fn alert(&self) -> Alert {
-        let Self { slot, policy, .. } = self;
-        let (status, remedy) = self.status_and_remedy();
-        let summary = format!("the {slot} policy {policy} of the config file {status}");
-        AlertCode::PolicyUnapproved
-            .alert(summary, format!("{remedy}; a super with that file then activates it"))
-            .about(slot)
-            .label("slot", slot)
+impl fmt::Display for Waiting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the {} policy {} of the config file {}", self.slot, self.policy, self.status_and_remedy().0)
     }
+}
 
-    /// The status continues a sentence about the policy.
-    pub(super) fn status_and_remedy(&self) -> (String, String) {
+impl Waiting {
+    /// What is missing, and how to provide it. The status continues a sentence about the policy.
+    pub(crate) fn status_and_remedy(&self) -> (String, Hint) {
         let Self { slot, policy, obstacle } = self;
         match obstacle {
             Obstacle::Approvers { signed, needed, missing } => (
                 format!("has {signed} of {needed} approvals, so it is only staged"),
-                format!("approvers ({}) run `pingward policy approve {slot} {policy} --key FILE`", missing.join(", ")),
+                hint![
+                    format!("approvers ({}) run ", missing.join(", ")),
+                    ApprovePolicy.of([slot.to_string(), policy.to_string()])
+                ],
             ),
             Obstacle::Compiling => ("is being compiled and sent to the supers".into(), "wait a few minutes".into()),
             Obstacle::Supers { ready, all } => (
                 format!("waits for a majority of the supers: {ready} of {all} have compiled it"),
-                "start the supers that are down, and see `pingward policy list` for those that cannot run it".into(),
+                hint!["start the supers that are down, and see ", ListPolicies, " for those that cannot run it"],
             ),
             Obstacle::Validators { ready, needed } => (
                 format!("waits for validators: {ready} of the required {needed} have compiled it"),
-                "start the validators that are down, and see `pingward policy list` for those that cannot run it"
-                    .into(),
+                hint!["start the validators that are down, and see ", ListPolicies, " for those that cannot run it"],
             ),
             Obstacle::AutomaticReturn => {
-                ("waits for the automatic return from a failed policy".into(), "wait for two rounds".to_owned())
+                ("waits for the automatic return from a failed policy".into(), "wait for two rounds".into())
             }
             Obstacle::Concerns(concerns) => {
                 let texts: Vec<&str> = concerns.iter().map(|concern| concern.text.as_str()).collect();
                 (
                     format!("waits for a confirmation: {}", texts.join("; ")),
-                    format!(
-                        "correct the file and reload it, or confirm it with `pingward policy activate {policy} --yes`"
-                    ),
+                    hint!["correct the file and reload it, or confirm it with ", ConfirmConcerns.of([policy])],
                 )
             }
             Obstacle::FailedStep(error) => {
-                (format!("waits for the cluster: {error}"), "correct the cause if it persists".to_owned())
+                (format!("waits for the cluster: {error}"), "correct the cause if it persists".into())
             }
         }
     }

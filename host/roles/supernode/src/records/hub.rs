@@ -17,8 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api::action::ActionKind;
+use api::action::ActionKind::{AddValidator, ListValidators, RetryAllBatches};
+use api::action::Hint;
 use api::directory::same_cluster;
+use api::hint;
 use api::view::lost_history_hint;
 pub(crate) use disk::DiskReport;
 use first_hellos::FirstHellos;
@@ -29,6 +31,7 @@ use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected}
 use kernel::{ClusterEvent, Command, Digest, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
+pub use storage::SelfChecks;
 use storage::ValidatorStorage;
 use stream::{SentState, SharedBatches, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
@@ -75,6 +78,8 @@ struct Inner {
     storage: Mutex<BTreeMap<NodeId, ValidatorStorage>>,
     /// When each validator's last message arrived. It stays when the stream ends.
     last_messages: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The validators of the set whose last hello was refused, because their release is too old.
+    too_old: Mutex<BTreeSet<NodeId>>,
     first_hellos: FirstHellos,
     replacements: Mutex<Replacements>,
     other_cluster: OtherCluster,
@@ -114,6 +119,7 @@ impl Hub {
             unsealed: Mutex::default(),
             storage: Mutex::default(),
             last_messages: Mutex::default(),
+            too_old: Mutex::default(),
             first_hellos: FirstHellos::default(),
             replacements: Mutex::default(),
             other_cluster: OtherCluster::default(),
@@ -177,6 +183,14 @@ impl Hub {
         self.inner.replacements.lock().twins(Instant::now())
     }
 
+    /// The validators that this super refuses, because their release is too old.
+    pub(crate) fn too_old(&self) -> BTreeSet<NodeId> {
+        let set = self.inner.group.read(|state| state.validators.keys());
+        let mut too_old = self.inner.too_old.lock();
+        too_old.retain(|node| set.contains(node));
+        too_old.clone()
+    }
+
     /// When the last message arrived from each validator of the set that has sent any to this process.
     pub(crate) fn last_messages(&self, state: &kernel::State) -> Vec<Instant> {
         let mut all = self.inner.last_messages.lock();
@@ -212,16 +226,17 @@ impl Hub {
         }
         let Some((has_connected, lost)) = validator else {
             self.other_cluster().forget(&node);
-            let detail =
-                format!("{node} is not in the set; add it on a super: {}", ActionKind::AddValidator.of([node]));
+            let detail = format!("{node} is not in the set; add it on a super: {}", AddValidator.of([node]));
             return refused(RejectionCode::NotAValidator, detail);
         };
 
         // It would audit the results of this cluster by its old rules, and dispute them.
         if hello.level < FeatureLevel::OLDEST_LIVE {
+            self.inner.too_old.lock().insert(node);
             let detail = "this validator's release is too old for the cluster; replace its program, and start it again";
             return refused(RejectionCode::Refused, detail.into());
         }
+        self.inner.too_old.lock().remove(&node);
 
         if !self.compare_newest_seal(node, hello).await {
             return refused(RejectionCode::NoLeader, "this super cannot confirm the last batch; connect again".into());
@@ -279,6 +294,8 @@ impl Hub {
             FromValidator::Holdings(holdings) => self.update_report(node, |report| report.holdings = holdings),
             FromValidator::EarlierDirectory(envelope) => self.receive_directory(node, &envelope),
             FromValidator::DiskLow(is_low) => self.set_disk_low(node, is_low),
+            FromValidator::FileGone(is_gone) => self.update_self_checks(node, |it| it.is_file_gone = Some(is_gone)),
+            FromValidator::Unreachable(peers) => self.update_self_checks(node, |it| it.unreachable = Some(peers)),
             FromValidator::Alive => {
                 let out = self.attached().get(&node).map(|stream| stream.out.clone());
                 if let Some(out) = out {
@@ -479,11 +496,11 @@ async fn renew_attempt(group: Group, renewal: RenewAttempt) {
 }
 
 /// The advice for an operator whose cluster has a stuck batch.
-pub(crate) fn stuck_hint(has_lost_history: bool) -> String {
+pub(crate) fn stuck_hint(has_lost_history: bool) -> Hint {
     if has_lost_history {
-        return format!("The cluster has lost history: {}", lost_history_hint());
+        return hint!["The cluster has lost history: ", lost_history_hint()];
     }
-    "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`".into()
+    hint![ListValidators, " shows why. Correct it, then run ", RetryAllBatches]
 }
 
 /// Waits for an event about records, validators or signing policies.

@@ -7,15 +7,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use api::view::{Alert, AlertCode};
 use kernel::round::link::{Doubts, Path, PathState};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use crate::findings::{Findings, LASTING_ROUNDS};
+use crate::findings::{Answer, Answers, LASTING_ROUNDS};
 
 /// Rounds in a row without a doubt that end the alert. A bad link does not cause a silence in every round.
 const QUIET_ROUNDS: u32 = 3;
+
+/// What is wrong with this super's link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkTrouble {
+    Doubted(Path, PathState),
+    /// The validators reach other supers, but not this one.
+    NoValidator,
+}
 
 /// The paths that were in doubt lately. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -115,49 +122,24 @@ impl LinkWatch {
         }
     }
 
-    pub(crate) fn findings(&self) -> Findings {
+    pub(crate) fn troubles(&self) -> Answers<LinkTrouble> {
         let link = self.0.lock();
-        let mut findings = Findings::default();
-        findings.rule_out_others(AlertCode::LinkDoubted, link.rounds >= QUIET_ROUNDS);
-
+        let mut all = Answers::default().conclusive_if(link.rounds >= QUIET_ROUNDS);
         for (path, trouble) in &link.paths {
-            let alert = alert(*path, trouble.state);
-            if trouble.doubted_rounds >= LASTING_ROUNDS {
-                findings.push(alert);
-            } else {
-                findings.note_unknown(AlertCode::LinkDoubted, alert.about);
-            }
+            let has_lasted = trouble.doubted_rounds >= LASTING_ROUNDS;
+            let facts = LinkTrouble::Doubted(*path, trouble.state);
+            all.add(name(*path), if has_lasted { Answer::Present(facts) } else { Answer::Unknown });
         }
-        findings
+        all
     }
 }
 
-const fn name(path: Path) -> &'static str {
+pub(crate) const fn name(path: Path) -> &'static str {
     match path {
         Path::Ipv4 => "IPv4",
         Path::Ipv6 => "IPv6",
         Path::Names => "DNS",
     }
-}
-
-fn alert(path: Path, state: PathState) -> Alert {
-    let name = name(path);
-    let (summary, suspects) = if path == Path::Names {
-        ("this super fails to resolve the names of nodes that were working".into(), "resolver")
-    } else if state == PathState::Lossy {
-        (format!("this super loses many packets over {name}"), "uplink")
-    } else {
-        (
-            format!("most nodes that this super reaches over {name} were silent at the same time"),
-            "firewall, address, routes and uplink",
-        )
-    };
-
-    let hint = format!(
-        "check this super's {suspects}; `pingward doctor` on a node shows which supers it reaches. Meanwhile these \
-         failures give no strike, for at most a week. If the nodes are really down, run `pingward rounds accept`"
-    );
-    AlertCode::LinkDoubted.alert(summary, hint).about(name)
 }
 
 #[cfg(test)]
@@ -176,7 +158,7 @@ mod tests {
                 doubts.add(Path::Ipv6, PathState::Silent);
             }
             watch.note_round(&doubts, REACHED, 0);
-            watch.findings().alerts().len().to_string()
+            watch.troubles().present().count().to_string()
         });
         assert_eq!(alerts.collect::<String>(), "0000001111110");
     }
@@ -193,14 +175,14 @@ mod tests {
             watch.resume(&before.open());
             watch.accept(40);
             (0..100).for_each(|_| watch.note_round(&Doubts::default(), ALONE, 60));
-            assert_eq!(watch.findings().alerts(), before.findings().alerts());
+            assert!(watch.troubles().present().eq(before.troubles().present()));
 
             if is_accepted {
                 watch.accept(70);
             } else {
                 (0..QUIET_ROUNDS).for_each(|_| watch.note_round(&Doubts::default(), REACHED, 70));
             }
-            assert!(watch.findings().alerts().is_empty() && watch.open().is_empty());
+            assert!(watch.troubles().present().next().is_none() && watch.open().is_empty());
         }
     }
 }

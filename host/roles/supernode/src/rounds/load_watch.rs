@@ -3,16 +3,18 @@
 
 use std::sync::Arc;
 
-use api::view::AlertCode;
 use parking_lot::Mutex;
 
-use crate::findings::Findings;
+use crate::findings::Answer;
 
-/// The advice for a super that lags. Longer rounds spread the pings, and may wait longer for each.
-const OVERLOAD_HINT: &str = "give its machine more processor time, or make the rounds longer with \
-                                        `pingward cluster set round.interval_ms DURATION`";
 /// Rounds in a row with lag that begin the alert, and rounds without any that end it.
 const ROUNDS: u32 = 3;
+
+/// This super's pings are too late to judge nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct Overload {
+    pub(crate) lag_ms: u64,
+}
 
 /// Clones share the measurements.
 #[derive(Clone, Debug, Default)]
@@ -41,17 +43,13 @@ impl LoadWatch {
         }
     }
 
-    pub(crate) fn findings(&self) -> Findings {
+    pub(crate) fn overload(&self) -> Answer<Overload> {
         let load = self.0.lock();
-        let summary =
-            format!("this super is overloaded: its pings are {} ms late, so it cannot judge nodes", load.lag_ms);
-
-        let mut findings = Findings::default();
-        if let Some(is_overloaded) = load.is_overloaded {
-            let code = AlertCode::SuperOverloaded;
-            findings.report_all(code, is_overloaded.then(|| code.alert(summary, OVERLOAD_HINT)));
+        match load.is_overloaded {
+            Some(true) => Answer::Present(Overload { lag_ms: load.lag_ms }),
+            Some(false) => Answer::Absent,
+            None => Answer::Unknown,
         }
-        findings
     }
 }
 
@@ -64,7 +62,7 @@ mod tests {
         let watch = LoadWatch::default();
         let alert_after = |round: char| {
             watch.note_round((round == 'L').then_some(900));
-            if watch.findings().alerts().is_empty() { '.' } else { 'A' }
+            if watch.overload().facts().is_none() { '.' } else { 'A' }
         };
         assert_eq!("LL.LLL..L...L".chars().map(alert_after).collect::<String>(), ".....AAAAAA..");
     }

@@ -11,7 +11,7 @@ use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;
 use tokio_util::sync::CancellationToken;
 
-use crate::alerts::suspect_hint;
+use crate::alerts::suspect_cause;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 use crate::rounds::link_watch::LinkWatch;
@@ -50,7 +50,7 @@ pub(super) async fn publish_cluster_events(
                         round = round.0,
                         causes = causes_text,
                         "{rounds} suspect rounds in a row: {}",
-                        group.read(|state| suspect_hint(state, causes))
+                        group.read(|state| suspect_cause(state, causes)).hint()
                     );
                 }
 

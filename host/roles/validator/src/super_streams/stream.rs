@@ -179,6 +179,7 @@ impl Stream<'_> {
             reported,
             folder: self.streams.folder.clone(),
             cluster: self.streams.cluster.clone(),
+            reach: self.streams.reach.clone(),
             imported_keys: self.streams.sync.imported_keys().subscribe(),
         };
         AbortOnDropHandle::new(tokio::spawn(reports.run()))

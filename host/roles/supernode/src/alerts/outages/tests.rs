@@ -3,7 +3,14 @@ use kernel::operator::page::PageChange;
 use kernel::{Operation, Settings};
 
 use super::*;
+use crate::alerts::Wording as _;
 use crate::test_cluster::TestCluster;
+
+impl OutageWatch {
+    fn alerts(&self) -> Vec<Alert> {
+        self.facts.iter().map(|facts| facts.alert().about(&facts.about)).collect()
+    }
+}
 
 /// A network of 20 providers with `size` nodes each. The first providers have these numbers of failing nodes.
 fn parts(size: u64, failing: &[u64]) -> Parts {
@@ -31,7 +38,7 @@ fn parts(size: u64, failing: &[u64]) -> Parts {
 fn play(watch: &mut OutageWatch, parts: &Parts, rounds: usize) -> String {
     let after_round = |_| {
         watch.evaluate(parts, CALM_ROUNDS);
-        watch.alerts.len().to_string()
+        watch.alerts().len().to_string()
     };
     (0..rounds).map(after_round).collect()
 }
@@ -45,14 +52,14 @@ fn a_group_has_one_alert_until_it_has_recovered_for_some_rounds() {
     let watch = &mut OutageWatch::default();
     assert_eq!(play(watch, &parts(500, &[125]), 3), "000");
     assert_eq!(play(watch, &parts(500, &[500]), 3), "011");
-    assert_eq!(watch.alerts[0].summary, "large outage: provider host0: 0 of 500 up");
-    assert!(watch.alerts[0].hint.starts_with("`pingward nodes --state not_up --label provider=host0`"));
+    assert_eq!(watch.alerts()[0].summary, "large outage: provider host0: 0 of 500 up");
+    assert!(watch.alerts()[0].hint.starts_with("`pingward nodes --state not_up --label provider=host0`"));
 
     assert_eq!(play(watch, &parts(500, &[51]), 12), "111111111111");
     assert_eq!(play(watch, &parts(500, &[0]), 9), "111111111");
-    assert!(watch.is_ending(&watch.alerts[0]) && watch.alerts[0].hint.contains("bans lift --label provider=host0"));
+    assert!(watch.is_ending(&watch.alerts()[0]) && watch.alerts()[0].hint.contains("bans lift --label provider=host0"));
     assert_eq!(play(watch, &parts(500, &[500]), 1), "1");
-    assert!(!watch.is_ending(&watch.alerts[0]));
+    assert!(!watch.is_ending(&watch.alerts()[0]));
     assert_eq!(play(watch, &parts(500, &[50]), 11), "11111111100");
 }
 
@@ -64,11 +71,11 @@ fn parts_that_fail_together_share_an_alert_and_a_later_one_has_its_own() {
     assert_eq!(play(watch, &parts(500, &[500, 500, 400, 300]), 5), "11111");
     let summary = "large outage: 1700 of 10000 nodes are down; provider host0: 0 of 500 up; provider host1: 0 of 500 up; \
                    provider host2: 100 of 500 up; and 1 other group";
-    assert_eq!(watch.alerts[0].summary, summary);
+    assert_eq!(watch.alerts()[0].summary, summary);
 
     assert_eq!(play(watch, &parts(500, &[0, 500]), 12), "111111111111");
     assert_eq!(play(watch, &parts(500, &[0, 500, 0, 0, 500]), 2), "12");
-    assert_eq!(Vec::from_iter(watch.alerts.iter().map(|alert| &alert.about)), [NETWORK, "provider=host4"]);
+    assert_eq!(Vec::from_iter(watch.alerts().iter().map(|alert| &alert.about)), [NETWORK, "provider=host4"]);
 }
 
 #[test]
@@ -78,10 +85,10 @@ fn a_long_outage_does_not_hide_that_a_recovered_part_fails_again() {
     assert_eq!(play(watch, &parts(500, &[0, 400]), 10), "1111111111");
     assert_eq!(play(watch, &parts(500, &[500, 400]), 2), "12");
     assert_eq!(
-        Vec::from_iter(watch.alerts.iter().map(|alert| &alert.about)),
+        Vec::from_iter(watch.alerts().iter().map(|alert| &alert.about)),
         ["provider=host0", "provider=host0 (again)"]
     );
-    assert_eq!(watch.alerts[1].summary, "large outage (again): provider host0: 0 of 500 up");
+    assert_eq!(watch.alerts()[1].summary, "large outage (again): provider host0: 0 of 500 up");
 }
 
 #[test]
@@ -119,7 +126,7 @@ fn a_restart_keeps_all_parts_of_an_alert_with_their_sizes() {
     for parts in [after_a_day, parts(500, &[0, 100])] {
         let restarted = &mut restart(watch);
         assert_eq!(play(restarted, &parts, 12), "111111111111");
-        assert_eq!(restarted.alerts[0].about, NETWORK);
+        assert_eq!(restarted.alerts()[0].about, NETWORK);
     }
 }
 
@@ -145,7 +152,7 @@ fn the_alert_has_the_time_at_which_most_of_the_group_failed() {
     cluster.down.extend(provider);
     (0..2).for_each(|_| assert_eq!(settle(&mut cluster), []));
     let alerts = settle(&mut cluster);
-    assert_eq!(alerts[0].summary, format!("large outage: provider Host7: 0 of 20 up (since {since})"));
+    assert_eq!(alerts[0].alert().summary, format!("large outage: provider Host7: 0 of 20 up (since {since})"));
     assert_eq!(OutageWatch::default().update(&cluster.state), alerts, "a super that starts agrees at once");
 }
 
@@ -155,7 +162,7 @@ fn the_alert_says_if_a_policys_bans_are_its_cause() {
     parts.get_mut(NETWORK).unwrap().banned = 20;
     let watch = &mut OutageWatch::default();
     assert_eq!(play(watch, &parts, 2), "01");
-    assert!(watch.alerts[0].summary.ends_with("because of bans"), "{:?}", watch.alerts);
+    assert!(watch.alerts()[0].summary.ends_with("because of bans"), "{:?}", watch.alerts());
 }
 
 /// Settles rounds, and returns the number of alerts after each one.
@@ -177,7 +184,7 @@ fn an_operators_ban_is_no_outage_and_hides_none() {
 
     cluster.down.extend(cluster.nodes[20..31].to_vec());
     assert_eq!(settle(watch, cluster, 3), "001");
-    assert!(watch.alerts[0].summary.starts_with("large outage: 11 of 48 nodes are down"), "{:?}", watch.alerts);
+    assert!(watch.alerts()[0].summary.starts_with("large outage: 11 of 48 nodes are down"), "{:?}", watch.alerts());
 }
 
 #[test]
@@ -223,13 +230,13 @@ fn an_outage_that_doubles_gets_a_further_alert_that_ends_with_the_first() {
 
     let watch = &mut restart(watch);
     assert_eq!(play(watch, &network(22), 6), "122222");
-    assert_eq!(watch.alerts[1].summary, "large outage (again): 22 of 100 nodes are down");
-    assert_ne!(watch.alerts[0].about, watch.alerts[1].about);
-    assert_eq!(watch.alerts[1].labels, [("rank", "2".to_owned())]);
+    assert_eq!(watch.alerts()[1].summary, "large outage (again): 22 of 100 nodes are down");
+    assert_ne!(watch.alerts()[0].about, watch.alerts()[1].about);
+    assert_eq!(watch.alerts()[1].labels, [("rank", "2".to_owned())]);
 
     assert_eq!(play(watch, &network(43), 3), "222");
     assert_eq!(play(watch, &network(11), 11), "22222222222");
-    assert_eq!(watch.alerts[1].summary, "large outage (again): 11 of 100 nodes are down");
+    assert_eq!(watch.alerts()[1].summary, "large outage (again): 11 of 100 nodes are down");
     assert_eq!(play(watch, &network(0), 10), "2222222220");
 }
 

@@ -36,8 +36,10 @@ impl TestSuper {
 
         let tracker = &mut self.tracker;
         tracker.attention.update(self.now, &self.health);
-        tracker.findings = self.health.findings(&tracker.attention);
-        tracker.findings.extend(problems.to_vec());
+        tracker.findings = table::findings(&self.health, &tracker.attention);
+        for alert in problems {
+            tracker.findings.get_mut(&*alert.code).unwrap().add(&alert.about, Answer::Present(alert.clone()));
+        }
         tracker.follow_findings(self.now)
     }
 
@@ -135,7 +137,7 @@ fn the_metrics_name_the_subjects_whose_alerts_must_not_end() {
 
     leader.run(&problem);
     assert_eq!(leader.run(&[]), problem);
-    leader.tracker.findings.note_unknown(code, "super-3");
+    leader.tracker.findings.get_mut(code.name()).unwrap().add("super-3", Answer::Unknown);
     assert!(leader.samples(code).is_empty());
     assert_eq!(unknown(&leader, code), [r#",subject="super-3"} 1"#, "} 0"]);
 

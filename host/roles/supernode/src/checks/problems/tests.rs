@@ -1,3 +1,4 @@
+use api::view::Alert;
 use kernel::checks::failure::{CommonCause, Failure};
 use kernel::members::facts::LastSeen;
 use kernel::members::list::rows::{InputRow, prepare};
@@ -6,8 +7,18 @@ use kernel::round::facts::RoundFacts;
 use kernel::{Digest, Operation, Settings};
 
 use super::*;
-use crate::findings::Answer;
+use crate::alerts::Wording as _;
 use crate::test_cluster::TestCluster;
+
+impl CheckHealth {
+    fn alerts(&self) -> Vec<Alert> {
+        self.problems.iter().map(|problem| problem.alert().about(problem.identity().1)).collect()
+    }
+
+    fn answer(&self, code: AlertCode, about: &str) -> Answer<()> {
+        self.answers(code).answer(about, |_| true)
+    }
+}
 
 const PASSED: Verdict = Verdict { outcome: CheckOutcome::Passed, reason: 0, value: 0 };
 
@@ -37,7 +48,7 @@ fn alerts(seats: &[[Verdict; 4]]) -> Vec<Alert> {
     let state = state("observe");
     let mut watch = CheckWatch::default();
     watch.update(&state, Some(&round(&state, 1, seats)));
-    let mut alerts = watch.update(&state, Some(&round(&state, 2, seats))).alerts;
+    let mut alerts = watch.update(&state, Some(&round(&state, 2, seats))).alerts();
     assert_eq!(alerts.pop().unwrap().code, "pool_empty");
     alerts
 }
@@ -47,12 +58,12 @@ fn a_problem_is_an_alert_from_its_second_round_until_checks_are_off() {
     let state = state("enforce");
     let mut watch = CheckWatch::default();
     let [first, second] = [1, 2].map(|number| round(&state, number, &[[HostReason::Refused.with(80); 4]]));
-    assert_eq!(watch.update(&state, Some(&first)).alerts, []);
-    assert_eq!(watch.update(&state, Some(&first)).alerts, [], "the same round counts once");
+    assert_eq!(watch.update(&state, Some(&first)).alerts(), []);
+    assert_eq!(watch.update(&state, Some(&first)).alerts(), [], "the same round counts once");
 
     let health = watch.update(&state, Some(&second));
-    assert_eq!(health.alerts[0].summary, "the pool is empty; nodes in the last round: 0 passed, 4 failed, 0 unknown");
-    assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts, []);
+    assert_eq!(health.alerts()[0].summary, "the pool is empty; nodes in the last round: 0 passed, 4 failed, 0 unknown");
+    assert_eq!(watch.update(&self::state("off"), Some(&second)).alerts(), []);
 }
 
 #[test]
@@ -62,7 +73,7 @@ fn an_empty_slot_is_an_alert_only_while_checks_are_on_and_rounds_have_begun() {
         state.meta.settled = RoundId(settled);
         let [.., check] = &mut state.slots;
         check.row.active = None;
-        let alerts = CheckWatch::default().update(&state, None).alerts;
+        let alerts = CheckWatch::default().update(&state, None).alerts();
         assert_eq!(alerts.iter().map(|alert| &*alert.code).collect::<Vec<_>>(), expected);
     }
 }
@@ -77,7 +88,8 @@ fn listed_members_that_nothing_checks_are_an_alert() {
     cluster.settle(0);
 
     let health = CheckWatch::default().update(&cluster.state, None);
-    let [alert] = health.alerts.as_slice() else { panic!("{:?}", health.alerts) };
+    let alerts = health.alerts();
+    let [alert] = alerts.as_slice() else { panic!("{alerts:?}") };
     assert_eq!(alert.code, "check_missing");
     assert_eq!(alert.summary, "checks.mode is off, so nothing checks the 1 node from lists");
     assert!(alert.hint.contains("policy stage check") && alert.hint.contains("checks.mode observe"), "{}", alert.hint);
@@ -121,7 +133,7 @@ fn one_alert_names_a_changed_file_until_the_file_returns_or_leaves_the_config() 
     let mut number = 0;
     let mut summaries = |state: &State, seats: &[[Verdict; 4]]| {
         number += 1;
-        let alerts = watch.update(state, Some(&round(state, number, seats))).alerts;
+        let alerts = watch.update(state, Some(&round(state, number, seats))).alerts();
         alerts.into_iter().filter(|alert| alert.code != "pool_empty").map(|alert| alert.summary).collect::<Vec<_>>()
     };
 
@@ -156,14 +168,14 @@ fn a_super_that_all_mirrors_refuse_is_named_and_no_file_is_blamed() {
             let refused = Verdict { outcome: CheckOutcome::Failed, reason: number % 8 + 1, value: 403 };
             let passed = Verdict { reason: if names_file { (number + 5) % 8 + 1 } else { 0 }, ..PASSED };
             let seats = [[if number <= 20 { refused } else { passed }; 4], [passed; 4]];
-            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts;
+            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts();
             codes.push(alerts.into_iter().filter(|it| it.code != "pool_empty").map(|it| it.code).collect::<Vec<_>>());
         }
 
         for number in 31..=40 {
             let refused = Verdict { outcome: CheckOutcome::Failed, reason: number % 8 + 1, value: 403 };
             let seats = [[if number <= 33 { refused } else { PASSED }; 4], [PASSED; 4]];
-            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts;
+            let alerts = watch.update(&state, Some(&round(&state, number.into(), &seats))).alerts();
             assert!(alerts.iter().all(|alert| alert.code == "pool_empty"), "a short refusal: {alerts:?}");
         }
 
@@ -184,7 +196,7 @@ fn each_further_changed_file_is_a_new_problem_and_ends_no_earlier_one() {
     let mut news = Vec::new();
     for number in 0..24 {
         let missing = Verdict { outcome: CheckOutcome::Failed, reason: number / 2 + 1, value: 404 };
-        let mut alerts = watch.update(&state, Some(&round(&state, u64::from(number) + 1, &[[missing; 4]]))).alerts;
+        let mut alerts = watch.update(&state, Some(&round(&state, u64::from(number) + 1, &[[missing; 4]]))).alerts();
         alerts.retain(|alert| alert.code == "checks_excused");
 
         let is_among = |alert: &Alert, all: &[Alert]| all.iter().any(|other| other.is_same_problem(alert));
@@ -208,7 +220,7 @@ fn after_a_restart_only_its_own_file_ends_the_alert_about_a_changed_file() {
     let [old_file, new_file] = [1, 2].map(|reason| [Verdict { reason, ..PASSED }; 4]);
     let mut watch = CheckWatch::default();
     let mut answer = |number, seats: &[[Verdict; 4]]| {
-        watch.update(&state, Some(&round(&state, number, seats))).findings().answer("checks_excused", "/old.iso", 0)
+        watch.update(&state, Some(&round(&state, number, seats))).answer(AlertCode::ChecksExcused, "/old.iso")
     };
 
     assert!((1..100).all(|number| answer(number, &[]) == Answer::Unknown), "these rounds have no results");
@@ -223,7 +235,7 @@ fn a_super_without_results_may_still_have_void_checks_until_it_is_removed() {
     checked.checks.seats[0].0 = Seat(1);
     let name = super_name(&state, Seat(0));
     let answer =
-        |state: &State| CheckWatch::default().update(state, Some(&checked)).findings().answer("checks_void", &name, 0);
+        |state: &State| CheckWatch::default().update(state, Some(&checked)).answer(AlertCode::ChecksVoid, &name);
 
     assert_eq!(answer(&state), Answer::Unknown);
     state.meta.seats.clear();
@@ -282,11 +294,11 @@ fn only_a_common_cause_that_still_shows_is_an_alert() {
         let checked = round(&state, 2, &[[HostReason::Refused.with(80), PASSED, PASSED, PASSED]]);
         let alert = common_cause(&state, &checked);
         assert_eq!(alert.is_some(), is_alert, "{kind} with {cause:?}");
-        assert!(alert.is_none_or(|alert| alert.hint.starts_with("check that the services run")));
+        assert!(alert.is_none_or(|problem| problem.alert().hint.starts_with("check that the services run")));
 
         let stale = Verdict { outcome: CheckOutcome::Failed, reason: 1, value: 3_600 };
         let alert = common_cause(&state, &round(&state, 2, &[[stale, PASSED, PASSED, PASSED]]));
-        assert!(alert.is_none_or(|alert| alert.hint.starts_with("check the origin")));
+        assert!(alert.is_none_or(|problem| problem.alert().hint.starts_with("check the origin")));
     }
 }
 
@@ -303,7 +315,7 @@ fn ungraded_alert(reason: HostReason) -> Alert {
     for number in [1, 2] {
         let mut checked = round(&state, number, &[]);
         checked.checks.seats.push((Seat(0), columns.clone()));
-        alerts = watch.update(&state, Some(&checked)).alerts;
+        alerts = watch.update(&state, Some(&checked)).alerts();
     }
 
     alerts.into_iter().find(|alert| alert.code == "checks_void").unwrap()

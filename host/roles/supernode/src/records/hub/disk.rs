@@ -21,8 +21,12 @@ impl DiskReport {
         self.is_low = Some(is_low);
     }
 
+    pub fn connected_for(&self) -> Duration {
+        self.connected.elapsed()
+    }
+
     /// `None` while the report may be on its way.
     pub fn is_low(&self) -> Option<bool> {
-        self.is_low.or_else(|| (self.connected.elapsed() >= REPORT_WITHIN).then_some(false))
+        self.is_low.or_else(|| (self.connected_for() >= REPORT_WITHIN).then_some(false))
     }
 }

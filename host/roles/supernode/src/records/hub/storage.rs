@@ -1,6 +1,6 @@
-//! What validators report about their stored records, and about the sets that signed them before a restore.
+//! What validators report about their stored records, their self-checks, and the sets that signed them before a restore.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -19,9 +19,21 @@ use super::{DiskReport, Hub};
 /// Time between the leader's checks for facts that the log lacks.
 const FACTS_INTERVAL: Duration = Duration::from_millis(500);
 
+/// What a validator has reported about itself on its current stream. A result is `None` until it arrives, and release
+/// 0.15.0 sends none.
+#[derive(Clone, Debug, Default)]
+pub struct SelfChecks {
+    /// The age of the stream.
+    pub connected_for: Duration,
+    pub is_file_gone: Option<bool>,
+    /// The other validators that it cannot reach.
+    pub unreachable: Option<BTreeSet<NodeId>>,
+}
+
 pub(super) struct ValidatorStorage {
     report: StorageReport,
     disk: DiskReport,
+    self_checks: SelfChecks,
     /// The certificate in the hello.
     newest_seal: Option<Box<Certificate>>,
     /// The facts of each directory of an earlier incarnation, with its signer.
@@ -41,7 +53,13 @@ impl Hub {
         let newest_seal = hello.newest_seal.clone();
         storage.insert(
             node,
-            ValidatorStorage { report, disk: DiskReport::of_new_stream(), newest_seal, directories: Vec::new() },
+            ValidatorStorage {
+                report,
+                disk: DiskReport::of_new_stream(),
+                self_checks: SelfChecks::default(),
+                newest_seal,
+                directories: Vec::new(),
+            },
         );
     }
 
@@ -55,6 +73,21 @@ impl Hub {
         if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
             storage.disk.note(is_low);
         }
+    }
+
+    pub(super) fn update_self_checks(&self, node: NodeId, update: impl FnOnce(&mut SelfChecks)) {
+        if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
+            update(&mut storage.self_checks);
+        }
+    }
+
+    /// The self-checks of the validators that are connected.
+    pub(crate) fn self_checks(&self) -> BTreeMap<NodeId, SelfChecks> {
+        let streams = self.streams();
+        let current = |(node, storage): (&NodeId, &ValidatorStorage)| {
+            (*node, SelfChecks { connected_for: storage.disk.connected_for(), ..storage.self_checks.clone() })
+        };
+        self.inner.storage.lock().iter().filter(|(node, _)| streams.contains(*node)).map(current).collect()
     }
 
     /// Whether each validator needs more disk space, if this process knows that.

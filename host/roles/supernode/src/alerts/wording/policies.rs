@@ -1,0 +1,77 @@
+//! The sentences about policies that fail, wait or pay nothing.
+
+use api::action::ActionKind::*;
+use api::hint;
+use api::view::{Alert, AlertCode, HeldMember};
+use kernel::base::format::pluralize;
+
+use super::Wording;
+use crate::alerts::decisions::{FailingPolicy, HeldMoves, StoppedPay, UnreadyPolicy};
+
+impl Wording for HeldMoves<'_> {
+    fn alert(&self) -> Alert {
+        let Self { slot, members, count } = *self;
+        let nodes = if count == 0 { String::new() } else { format!(": {}", HeldMember::names(members, count)) };
+        let summary = format!("changes of standing by the {slot} policy wait for an operator's approval{nodes}");
+        let hint = hint![
+            AcceptPolicy.of([slot]),
+            " approves them, up to the guardrails' limit, and with --dry-run lists them; if a new policy is the cause, ",
+            RollBackPolicy.of([slot]),
+            " restores the previous one, and ",
+            LiftBansOfPolicy,
+            " ends its bans"
+        ];
+        AlertCode::MovesHeld.alert(summary, hint).label("slot", slot)
+    }
+}
+
+impl Wording for UnreadyPolicy {
+    fn alert(&self) -> Alert {
+        let Self { slot, policy, node_name, reason, .. } = self;
+        let summary = format!("the {slot} policy {policy} cannot run on {node_name}: {reason}");
+        let hint = format!("see the log of {node_name}; correct the cause there, or activate another policy");
+        AlertCode::PolicyCannotRun.alert(summary, hint).label("slot", slot).label("name", node_name)
+    }
+}
+
+impl Wording for FailingPolicy {
+    fn alert(&self) -> Alert {
+        let slot = self.slot;
+        let summary = match &self.failure {
+            Some(failure) => failure.summary(slot),
+            None => format!("the {slot} policy failed in one of the last rounds"),
+        };
+
+        let hint = match (&self.limit, &self.failure) {
+            (Some(limit), _) => hint![format!("{limit} was lowered; raise it with "), SetSetting.of([limit])],
+            (None, Some(failure)) => hint![failure.hint(slot)],
+            (None, None) => hint!["the leader's log has the fault; ", RollBackPolicy.of([slot]), " ends the policy"],
+        };
+        AlertCode::PolicyFailing.alert(summary, hint).label("slot", slot)
+    }
+}
+
+impl Wording for StoppedPay {
+    fn alert(&self) -> Alert {
+        let cause = match &self.policy {
+            Some(name) => format!("the reward policy is {name}"),
+            None => "there is no reward policy".into(),
+        };
+        let nodes = pluralize(&self.members, "node is", "nodes are");
+        let summary = format!("no points were paid for {} rounds, although {nodes} up; {cause}", self.rounds);
+
+        // After faults, a rollback may pay credit again, and only the other alert knows that.
+        let hint = if self.has_fault {
+            hint!["the policy fails; follow the hint of the alert `policy_failing`"]
+        } else {
+            hint![
+                Explain,
+                " shows the policy's reason. Correct the labels or the policy, or run ",
+                RollBackPolicy.of(["reward"]),
+                ". If the pause is intended, run ",
+                AcceptPolicy.of(["reward"])
+            ]
+        };
+        AlertCode::PayStopped.alert(summary, hint)
+    }
+}
