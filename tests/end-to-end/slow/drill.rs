@@ -52,6 +52,7 @@ drills! {
     the_disks_of_two_validators_are_full: FULL_VALIDATORS,
     the_webhook_is_dead: DEAD_HOOK,
     a_super_is_removed_while_it_is_down: REMOVED_SUPER,
+    validators_cannot_reach_one_of_them: WALLED_VALIDATOR,
 }
 
 mod long {
@@ -68,6 +69,8 @@ mod long {
         mirrors_refuse_a_super: REFUSED_SUPER,
         a_super_cannot_call_the_others: MUTE_SUPER,
         a_validator_is_cloned: CLONED_VALIDATOR,
+        the_state_of_the_leader_is_moved_away: MOVED_STATE,
+        the_records_of_a_validator_are_deleted: DELETED_RECORDS,
     }
 }
 

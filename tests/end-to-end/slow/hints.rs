@@ -24,6 +24,7 @@ fn test_of(code: AlertCode) -> Option<fn()> {
             long::restore::a_group_returns_after_the_loss_of_its_majority
         }
         OtherCluster => supers::a_super_on_an_empty_disk_returns_to_its_cluster,
+        SuperFileGone => supers::a_super_whose_folder_is_deleted_confirms_nothing_and_is_rescued,
         StateDiverged => long::dishonest::a_super_with_a_wrong_state_is_replaced,
         ForgedCommand => long::dishonest::a_super_that_forges_is_removed,
         StatementRefused => long::dishonest::a_validator_accepts_a_wrong_round,
@@ -32,6 +33,8 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         BatchStuck => validators::all_waiting_batches_get_sealed,
         // Their hints name a key of the config, and no command.
         SuperDistant | ValidatorDiskLow => return None,
+        // The drill follows their hints.
+        ValidatorUnreachable | ValidatorFileGone => return None,
         // No command ends it: the owners must repair their nodes.
         LargeOutage => return None,
         // These are about policies, config files, checks, history, credentials and notifications.

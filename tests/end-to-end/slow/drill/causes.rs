@@ -155,6 +155,44 @@ pub const CLONED_VALIDATOR: Cause = Cause {
     cure: |lab| lab.kill_node("clone"),
 };
 
+pub const WALLED_VALIDATOR: Cause = Cause {
+    inject: |lab| lab.block_validator(Fourth),
+    records: "ok",
+    machine: Some(Fourth),
+    alert: ("validator_unreachable", "cannot reach it"),
+    also: &[],
+    clue: Some((Validator, "the validator validator-4 at")),
+    cure: Lab::unblock,
+};
+
+pub const DELETED_RECORDS: Cause = Cause {
+    inject: |lab| lab.change_data(Fourth, "rm records.redb"),
+    records: "ok",
+    machine: Some(Fourth),
+    alert: ("validator_file_gone", "was deleted or replaced"),
+    also: &[],
+    clue: Some((Witness, "validator-4")),
+    cure: |lab| lab.restart(Fourth, &[]),
+};
+
+/// The others go on without it, and it returns with its own data.
+pub const MOVED_STATE: Cause = Cause {
+    inject: |lab| {
+        lab.change_data(Leader, "mv super.redb moved");
+        lab.unasked.push(lab.site(Leader).name.clone());
+    },
+    records: "ok",
+    machine: Some(Leader),
+    alert: ("super_silent", "super.redb was deleted or replaced"),
+    also: &["super_file_gone"],
+    clue: Some((Leader, "cluster backup FILE --read local")),
+    cure: |lab| {
+        lab.kill(Leader);
+        lab.change_data(Leader, "mv moved super.redb");
+        lab.restart(Leader, &[]);
+    },
+};
+
 pub const FIREWALL: Cause = Cause {
     inject: |lab| lab.block(FROM_NODES, Other),
     records: "ok",

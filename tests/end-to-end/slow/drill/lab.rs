@@ -213,6 +213,11 @@ impl Lab {
         shell(&self.site(role).folder, "! cat /dev/zero >data/filler 2>/dev/null");
     }
 
+    /// Runs a shell command in a machine's data folder.
+    pub fn change_data(&self, role: Role, line: &str) {
+        shell(&self.site(role).folder.join("data"), line);
+    }
+
     pub fn free_disk(&self, role: Role) {
         shell(&self.site(role).folder, "rm data/filler");
     }
@@ -221,6 +226,12 @@ impl Lab {
     pub fn block(&self, from: &str, to: Role) {
         let (host, port) = self.site(to).grpc.split_once(':').unwrap();
         shell(Path::new(FOLDER), &format!("ip rule add {from} to {host} ipproto tcp dport {port} blackhole"));
+    }
+
+    /// Drops the packets to a validator's gRPC port. Its callers run at its own address, whose route comes before all rules.
+    pub fn block_validator(&self, to: Role) {
+        shell(Path::new(FOLDER), "ip rule add pref 100 lookup local && ip rule del pref 0");
+        self.block("pref 99 iif lo", to);
     }
 
     pub fn unblock(&mut self) {

@@ -1,6 +1,7 @@
 //! The hints about supers that are lost, slow or out of time, and about the nodes that they refuse or miss.
 
 use std::fs;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,8 +10,8 @@ use anyhow::anyhow;
 use api::text::format_utc;
 use api::view::AlertCode;
 use cluster::kit::{
-    Process, Site, get, program, repeat_if_paused, replace_super, start_followers, start_group, start_super, try_get,
-    until, wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,
+    Process, Site, get, program, repeat_if_paused, replace_super, run, start_followers, start_group, start_super,
+    try_get, until, wait_for_rounds, wait_for_trusted_round, wait_until_paid_again,
 };
 use cluster::supers::FAKETIME;
 use net::cluster_time::system_time_ms;
@@ -61,6 +62,29 @@ pub fn a_super_on_an_empty_disk_returns_to_its_cluster() {
     let _running = site.start();
     wait_until_paid_again(&site.api, "f-1");
     wait_for_end(&site, AlertCode::OtherCluster);
+}
+
+#[test]
+pub fn a_super_whose_folder_is_deleted_confirms_nothing_and_is_rescued() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    site.run_ok(&["cluster", "set", "guardrails.points_member", "999999", "--yes"]);
+
+    let data = site.folder.join("data");
+    until("the deletion", || fs::remove_dir_all(&data).ok());
+    let alert = wait_for(&site, AlertCode::SuperFileGone);
+    let report = run(&site.folder, &["doctor"]);
+    assert!(!report.status.success() && String::from_utf8_lossy(&report.stdout).contains(&alert.summary));
+
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(&data).unwrap();
+    operate(&site, &command(&alert, "cluster backup", &["rescue.backup"]));
+    let refusal = run(&site.folder, &["cluster", "set", "guardrails.points_member", "888888", "--yes"]);
+    assert!(!refusal.status.success() && String::from_utf8_lossy(&refusal.stderr).contains("excluded"));
+
+    running.stop();
+    site.run_ok(&["cluster", "restore", "rescue.backup", "--replace"]);
+    let _running = site.start();
+    assert!(until("the settings", || try_get(&site.api, "/v1/settings")).to_string().contains("999999"));
 }
 
 #[test]
