@@ -41,7 +41,15 @@ pub enum Target {
     Class(NodeId),
     /// The labels of a member. They share the tag of its class.
     Labels(NodeId),
+    /// The ban or suspension of a member, its operators' maintenance, and its approved endpoint. They share that tag too.
+    Decisions(NodeId),
     Validators,
+    /// The admission, expulsion or replacement of a key.
+    Key(NodeId),
+    /// The named operators, and the join tokens that end with theirs.
+    Operators,
+    /// The texts of the first page.
+    Page,
 }
 
 /// The feature that introduced an operation and its arguments. No super may propose it earlier.
@@ -98,7 +106,7 @@ impl Operation {
         use RequiredFeature::{Assumed, Enforced};
         use RequiredRole::{Admin, ByKey, ByPermit, Operator};
         use Size::{Large, Small};
-        use Target::{Class, Labels, Policies, Settings, Validators};
+        use Target::{Class, Decisions, Key, Labels, Operators, Page, Policies, Settings, Validators};
 
         // An endpoint makes the supers dial another machine, so only an admin approves one, by whichever way.
         let with_terms = |terms: &Terms, role| if terms.endpoint.is_some() { Admin } else { role };
@@ -110,6 +118,7 @@ impl Operation {
         // An owner chooses where the pay goes.
         let for_owner = |terms: &Terms| if terms.owner.is_some() { Approvers(Scope::Payouts) } else { Nobody };
         let by_selection = if self.selected_nodes().len() > 1 { Large } else { Small };
+        let only_selected = if let [node] = self.selected_nodes() { Some(Decisions(*node)) } else { None };
         let (role, target, feature, in_dispute, after_restore, consent, size) = match self {
             Self::AcceptRound => (Admin, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Small),
             Self::RewindTime { .. } | Self::ConfirmTime => {
@@ -142,14 +151,18 @@ impl Operation {
             Self::SetApprovers(_) => (Admin, None, Enforced(Feature::PolicyApprovals), Allowed, Kept, Nobody, Small),
             Self::ResetApprovers => (Admin, None, Enforced(Feature::ApproverReset), Allowed, Kept, Socket, Small),
 
-            Self::Ban { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Small),
+            Self::Ban { node, .. } => {
+                (Operator, Some(Decisions(*node)), Assumed(Feature::Original), Allowed, Kept, Nobody, Small)
+            }
             Self::BanNodes { .. } => {
                 (Operator, None, Enforced(Feature::GroupBans), Allowed, Kept, Nobody, by_selection)
             }
             Self::AddMaintenance(_) | Self::LiftMaintenance { .. } => {
-                (Operator, None, Enforced(Feature::OperatorMaintenance), Allowed, Kept, Nobody, by_selection)
+                (Operator, only_selected, Enforced(Feature::OperatorMaintenance), Allowed, Kept, Nobody, by_selection)
             }
-            Self::LiftNodes(_) => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, by_selection),
+            Self::LiftNodes(_) => {
+                (Operator, only_selected, Assumed(Feature::Original), Allowed, Kept, Nobody, by_selection)
+            }
             Self::LiftPolicy { .. } => (Operator, None, Assumed(Feature::Original), Allowed, Kept, Nobody, Large),
             Self::AnswerObjection { number: None, .. } => {
                 (Operator, None, Assumed(Feature::OwnerRequests), Allowed, Kept, Nobody, Small)
@@ -160,8 +173,8 @@ impl Operation {
             Self::SetClass { node, .. } => {
                 (Operator, Some(Class(*node)), Assumed(Feature::Original), Allowed, Kept, Nobody, Small)
             }
-            Self::ApproveEndpoint { endpoint, .. } => {
-                (Admin, None, with_endpoint(endpoint, Feature::Checks), Allowed, Kept, Nobody, Small)
+            Self::ApproveEndpoint { node, endpoint } => {
+                (Admin, Some(Decisions(*node)), with_endpoint(endpoint, Feature::Checks), Allowed, Kept, Nobody, Small)
             }
             Self::ChangeList(_) => (Admin, None, Enforced(Feature::Lists), Allowed, Kept, Nobody, Small),
             Self::SyncList(_) => (Admin, None, Enforced(Feature::AtomicPlans), Allowed, Kept, Nobody, Large),
@@ -172,7 +185,7 @@ impl Operation {
                 (Operator, Some(Labels(*node)), Enforced(Feature::Labels), Allowed, Kept, Nobody, Small)
             }
             Self::SetLabelTable(_) => (Operator, None, Enforced(Feature::Quantities), Allowed, Kept, Nobody, Large),
-            Self::SetPage(change) => (Operator, None, Enforced(change.feature()), Allowed, Kept, Nobody, Small),
+            Self::SetPage(change) => (Operator, Some(Page), Enforced(change.feature()), Allowed, Kept, Nobody, Small),
             Self::RemoveMember(_) => (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody, Small),
             Self::RemoveAbsentMembers { .. } => {
                 (Admin, None, Assumed(Feature::MemberRemoval), Allowed, Kept, Nobody, Large)
@@ -183,7 +196,7 @@ impl Operation {
             }
             Self::Admit { node, terms } => {
                 let feature = with_endpoint(&terms.endpoint, Feature::Admission);
-                (with_terms(terms, ByKey(*node)), None, feature, Allowed, Kept, for_owner(terms), Small)
+                (with_terms(terms, ByKey(*node)), Some(Key(*node)), feature, Allowed, Kept, for_owner(terms), Small)
             }
             Self::Expel(_) => (Operator, None, Enforced(Feature::Admission), Allowed, Kept, Nobody, Small),
 
@@ -232,7 +245,9 @@ impl Operation {
             Self::AddOperator { .. } => {
                 (Admin, None, Enforced(Feature::NamedOperators), Allowed, Undone, Nobody, Small)
             }
-            Self::RevokeOperator(_) => (Admin, None, Assumed(Feature::NamedOperators), Allowed, Kept, Nobody, Small),
+            Self::RevokeOperator(_) => {
+                (Admin, Some(Operators), Assumed(Feature::NamedOperators), Allowed, Kept, Nobody, Small)
+            }
         };
         Properties { role, target, feature, in_dispute, after_restore, consent, size }
     }

@@ -3,16 +3,16 @@
 //! A tag is a digest of a part of the state. A client that reads the part gets its tag. A decision that names a tag
 //! applies only if the part still has that tag. `apply` checks this, so no other change can happen in between.
 //!
-//! Tags cover only data that operators change: settings, policies, validators, and the class and labels of a member.
-//! Strikes and points change in every round, so a tag that covered them would soon be outdated. A few rounds do
-//! change the tag of the policies, because they write the row of a slot: for example at a fault, and after a switch.
+//! Tags cover only data that operators change; [`Target`] lists it. Strikes and points change in every round, so a tag
+//! that covered them would soon be outdated. A few rounds do change a tag: that of the policies at a fault and after a
+//! switch, and that of a member when its ban or suspension begins, or when it returns from one.
 
 use minicbor::Encode;
 
 use crate::base::cbor;
 use crate::operator::properties::Target;
 use crate::policies::SlotRow;
-use crate::{Digest, Effects, Feature, NodeId, Operate, Operation, Rejection, Reply, State};
+use crate::{Digest, Effects, Feature, NodeId, Operate, Operation, Rejection, Reply, Standing, State};
 
 impl State {
     /// The tag of the active and the scheduled settings.
@@ -37,11 +37,17 @@ impl State {
         }
     }
 
-    /// The tag of a member's class and labels; `None` if there is no such member.
+    /// The tag of a member's class, its labels and the [decisions](Target::Decisions) about it; `None` if there is no such member.
     pub fn member_tag(&self, node: &NodeId) -> Option<Digest> {
         let member = self.members.get(node)?;
         let profile = &member.profile;
         let labels = member.labels();
+        if self.has(Feature::SafeDefaults) {
+            let ban = member.imposed_ban(self.meta.settled).map(|ban| (ban.until, ban.reason));
+            let is_suspended = member.imposed_standing() == Standing::Suspended;
+            let decisions = (ban, is_suspended, member.operator_windows(), profile.approved_endpoint());
+            return Some(tag(3, &(node, profile.number, profile.class, labels, decisions)));
+        }
         if self.has(Feature::LabelsInTag) && !labels.is_empty() {
             return Some(tag(3, &(node, profile.number, profile.class, labels)));
         }
@@ -59,9 +65,34 @@ impl State {
         tag(4, &self.validators)
     }
 
+    /// The tag of a key's admission, expulsion or replacement. A key without any of them has a tag too.
+    pub fn key_tag(&self, key: &NodeId) -> Digest {
+        tag(5, &(key, self.key_status(key)))
+    }
+
+    /// The tag of the named operators, and of the join tokens that end with theirs.
+    pub fn operators_tag(&self) -> Digest {
+        let permits = self.meta.permits.iter().flatten().filter(|permit| permit.creator.is_some());
+        let digests: Vec<Digest> = permits.map(|permit| permit.digest).collect();
+        tag(6, &(&self.meta.operators, digests))
+    }
+
+    /// The tag of the first page's texts.
+    pub fn page_tag(&self) -> Digest {
+        tag(7, &self.meta.page)
+    }
+
+    /// Whether changes of this data accept a tag at the cluster's feature level.
+    pub fn accepts_tag(&self, target: Target) -> bool {
+        match target {
+            Target::Settings | Target::Policies | Target::Class(_) | Target::Validators => true,
+            Target::Labels(_) => self.has(Feature::LabelsInTag),
+            Target::Decisions(_) | Target::Key(_) | Target::Operators | Target::Page => self.has(Feature::SafeDefaults),
+        }
+    }
+
     fn target_of(&self, operation: &Operation) -> Option<Target> {
-        let has_tag = |target: &Target| self.has(Feature::LabelsInTag) || !matches!(target, Target::Labels(_));
-        operation.properties().target.filter(has_tag)
+        operation.properties().target.filter(|target| self.accepts_tag(*target))
     }
 
     /// The tag of the data that an operation changes; `None` if that data has no tag.
@@ -69,8 +100,11 @@ impl State {
         match self.target_of(operation)? {
             Target::Settings => Some(self.settings_tag()),
             Target::Policies => Some(self.policies_tag()),
-            Target::Class(node) | Target::Labels(node) => self.member_tag(&node),
+            Target::Class(node) | Target::Labels(node) | Target::Decisions(node) => self.member_tag(&node),
             Target::Validators => Some(self.validators_tag()),
+            Target::Key(key) => Some(self.key_tag(&key)),
+            Target::Operators => Some(self.operators_tag()),
+            Target::Page => Some(self.page_tag()),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Reads that return a tag, and changes that depend on one. [`rest::tag`] explains tags.
 
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use axum::extract::FromRequestParts;
 use axum::http::header;
 use axum::http::request::Parts;
@@ -65,11 +65,18 @@ impl IfMatch {
     /// The tag that must be current when an operation on the replicated state is applied.
     ///
     /// # Errors
-    /// `no_leader`, only if the client sent several tags.
+    /// `bad_if_match` if the operation accepts a tag only after an upgrade; `no_leader`, only if the client sent several tags.
     pub async fn tag_for(&self, app: &App, operation: &Operation) -> Result<Option<Digest>, Problem> {
         // A tag in another format becomes a digest that never matches.
         let mut tags = self.0.iter().map(|tag| Tag::digest_in(tag).unwrap_or(Digest([0; 32])));
         let Some(first) = tags.next() else { return Ok(None) };
+
+        let target = operation.properties().target;
+        if target.is_some_and(|target| !app.part.group.read(|state| state.accepts_tag(target))) {
+            let detail = "this change supports If-Match only after all supers are upgraded";
+            return Err(Problem::new(Code::BadIfMatch, detail).hint("send it without that header"));
+        }
+
         let others: Vec<Digest> = tags.collect();
         if others.is_empty() {
             return Ok(Some(first));

@@ -21,10 +21,18 @@ use utoipa::openapi::{ObjectBuilder, RefOr, Required};
 use crate::body::omitted_body;
 
 /// Routes whose changes support `If-Match`.
-const IF_MATCH_ROUTES: [&str; 13] = [
+const IF_MATCH_ROUTES: [&str; 21] = [
     "/v1/settings",
     "/v1/nodes/{node}/class",
     "/v1/nodes/{node}/labels",
+    "/v1/nodes/{node}/endpoint",
+    "/v1/bans",
+    "/v1/bans/lift",
+    "/v1/maintenance/add",
+    "/v1/maintenance/lift",
+    "/v1/keys/{key}/admit",
+    "/v1/operators/{name}",
+    "/v1/page",
     "/v1/policies/activate",
     "/v1/policies/{slot}/accept",
     "/v1/policies/{slot}/activate",

@@ -400,7 +400,7 @@ features! {
     LastBans = 14,
 
     // Release 0.16.0
-    /// Safe defaults: a close names the last payout, only chosen policies decide, a deleted [section](crate::operator::config_file) keeps its policy, and `cluster.admission` can be `local`.
+    /// Safe defaults: a close names the last payout, only chosen policies decide, a deleted [section](crate::operator::config_file) keeps its policy, `cluster.admission` can be `local`, and more decisions accept a tag.
     SafeDefaults = 15,
     /// One operation activates policies in several slots, all or none.
     JointActivation = 15,

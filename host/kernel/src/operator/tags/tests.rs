@@ -1,4 +1,5 @@
 use super::*;
+use crate::members::admission::Terms;
 use crate::policies::interface::Slot;
 use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{AuthMethod, Command, OperateIf, Outcome, SettingChange, Settings};
@@ -106,4 +107,46 @@ fn a_conditional_decision_needs_a_subject_with_a_tag() {
     assert!(matches!(refused, Err(Rejection::Malformed { .. })), "{refused:?}");
     let unknown = decide(&mut world, tag, Operation::SetClass { node: node("Z"), class: 1 }).reply;
     assert_eq!(unknown, Err(Rejection::UnknownNode));
+}
+
+#[test]
+fn a_ban_that_was_previewed_before_another_one_is_refused() {
+    let mut world = cluster();
+    let ban = |rounds| Operation::Ban { node: node("A"), rounds };
+    let previewed = world.state.member_tag(&node("A")).unwrap();
+    world.settle(&SimulatedRound::default());
+    assert!(decide(&mut world, previewed, ban(1_000)).reply.is_ok(), "a round alone is no change");
+
+    let current = world.state.member_tag(&node("A")).unwrap();
+    let until = world.state.members[&node("A")].hot.until;
+    for stale in [ban(1), Operation::LiftNodes(alloc::vec![node("A")])] {
+        assert_eq!(decide(&mut world, previewed, stale).reply, Err(Rejection::Changed { tag: current }));
+    }
+    assert_eq!(world.state.members[&node("A")].hot.until, until);
+
+    world.settle(&SimulatedRound::default());
+    assert!(decide(&mut world, current, ban(1)).reply.is_ok());
+}
+
+#[test]
+fn an_admission_does_not_take_back_an_expulsion_that_its_preview_lacked() {
+    let mut world = cluster();
+    let admit = || Operation::Admit { node: node("Z"), terms: Terms::default() };
+    let previewed = world.state.key_tag(&node("Z"));
+    world.operate("it cheats", Operation::Expel(node("Z")));
+
+    let current = world.state.key_tag(&node("Z"));
+    assert_eq!(decide(&mut world, previewed, admit()).reply, Err(Rejection::Changed { tag: current }));
+    assert!(decide(&mut world, current, admit()).reply.is_ok());
+}
+
+#[test]
+fn a_ban_accepts_no_tag_while_an_earlier_release_may_apply_it() {
+    let mut world = World::at_level(Feature::LastBans.level(), Settings::default(), &["flat", "strikes"]);
+    let join = world.join("A");
+    world.apply(Command::Join(join));
+
+    let tag = world.state.member_tag(&node("A")).unwrap();
+    let refused = decide(&mut world, tag, Operation::Ban { node: node("A"), rounds: 5 }).reply;
+    assert!(matches!(refused, Err(Rejection::Malformed { .. })), "{refused:?}");
 }

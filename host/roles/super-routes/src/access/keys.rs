@@ -4,10 +4,10 @@ use api::action::ActionKind;
 use api::hint;
 use api::problem::{Code, Problem};
 use api::request::{AdmitBody, ExpelBody};
-use api::view::{Changed, KeyView, Keys};
+use api::view::{Changed, KeyView, Keys, PageLinks};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::members::admission::Terms;
+use kernel::members::admission::{KeyStatus, Terms};
 use kernel::{NodeId, Operation};
 use rest::input::{JsonBody, QueryParams, parse_id};
 use rest::list_query;
@@ -15,46 +15,58 @@ use rest::paging::{MAX_PAGE_ITEMS, filtered_page_of_map};
 use store::Seek;
 
 use crate::App;
-use crate::conditions::ChangeAuthor;
+use crate::conditions::{ChangeAuthor, Tagged};
 use crate::nodes::endpoints::parse_endpoint;
 use crate::nodes::list::check_word;
 use crate::operate::{apply_change, require_text};
 use crate::path::PathParam;
-use crate::response::{ChangeResponse, ReadResponse};
+use crate::response::ChangeResponse;
+use crate::short_ids::{Origin, find_node};
 
 list_query! {
     /// Parameters of the list of keys.
     pub struct KeysQuery {
         /// Only keys with this status: `admitted`, `expelled` or `replaced`.
         pub status: Option<String>,
+        /// Only this key. The response then has the key's `ETag`, on which its admission can depend.
+        pub key: Option<String>,
         ..page,
     }
 }
 
 /// Lists the keys that are expelled or replaced, and those that are admitted and have not joined yet.
 #[utoipa::path(get, path = "/v1/keys", tag = "operator", params(KeysQuery), responses((status = 200, body = Keys)))]
-pub async fn keys(
-    State(app): State<App>,
-    QueryParams(query): QueryParams<KeysQuery>,
-) -> Result<ReadResponse<Keys>, Problem> {
+pub async fn keys(State(app): State<App>, QueryParams(query): QueryParams<KeysQuery>) -> Result<Tagged<Keys>, Problem> {
     check_word("status", query.status.as_deref(), &["admitted", "expelled", "replaced"])?;
     let limit = query.limit(MAX_PAGE_ITEMS)?;
     let seek = query.seek::<NodeId>()?;
 
     let freshness = app.await_freshness(query.level()).await?;
-    app.read_limited(freshness, &app.capacity.lists, move |state| {
-        list_keys(state, query.status.as_deref(), seek, limit)
-    })
-    .await
+    let only = match &query.key {
+        Some(text) => Some(find_node(&app, Origin::Query("key"), text).await?),
+        None => None,
+    };
+
+    let read = app.read_limited(freshness, &app.capacity.lists, move |state| {
+        let status = query.status.as_deref();
+        let Some(key) = only else { return (None, list_keys(state, status, seek, limit)) };
+
+        let keys = Vec::from_iter(state.key_status(&key).and_then(|found| describe_key(&key, found, status, state)));
+        (Some(state.key_tag(&key)), Keys { keys, links: PageLinks { next: None, previous: None } })
+    });
+    read.await.map(Tagged::uncached)
+}
+
+fn describe_key(key: &NodeId, status: &KeyStatus, wanted_status: Option<&str>, state: &Cluster) -> Option<KeyView> {
+    if wanted_status.is_some_and(|wanted| wanted != KeyView::status_name(status)) {
+        return None;
+    }
+    KeyView::of(key, state)
 }
 
 fn list_keys(state: &Cluster, wanted_status: Option<&str>, seek: Option<Seek<NodeId>>, limit: usize) -> Keys {
     let (keys, links) = filtered_page_of_map(&state.wallets, seek, limit, |key, wallet| {
-        let status = KeyView::status_name(wallet.status.as_deref()?);
-        if wanted_status.is_some_and(|wanted| wanted != status) {
-            return None;
-        }
-        KeyView::of(key, state)
+        describe_key(key, wallet.status.as_deref()?, wanted_status, state)
     });
     Keys { keys, links }
 }

@@ -10,10 +10,10 @@ use kernel::{Digest, Operation};
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery, parse_id};
 
 use crate::App;
-use crate::conditions::ChangeAuthor;
+use crate::conditions::{ChangeAuthor, Tagged};
 use crate::operate::apply_change;
 use crate::path::PathParam;
-use crate::response::{ChangeResponse, ReadResponse};
+use crate::response::ChangeResponse;
 
 /// The operator whose token has this digest, and the cluster's time in ms. Fails if this super cannot read its state as
 /// freshly as `level` asks.
@@ -29,14 +29,15 @@ pub async fn find(app: &App, digest: Digest, level: ReadLevel) -> Result<Option<
 pub async fn operators(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
-) -> Result<ReadResponse<Operators>, Problem> {
+) -> Result<Tagged<Operators>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
     let now_ms = app.part.group.now_ms();
 
-    let read = app.read(freshness, move |state| Operators {
-        operators: state.operators().map(|operator| OperatorView::of(operator, now_ms)).collect(),
+    let read = app.read(freshness, move |state| {
+        let operators = state.operators().map(|operator| OperatorView::of(operator, now_ms)).collect();
+        (Some(state.operators_tag()), Operators { operators })
     });
-    read.await
+    read.await.map(Tagged::uncached)
 }
 
 /// Adds a named operator, whose token is valid on all supers.

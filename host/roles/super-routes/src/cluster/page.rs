@@ -10,17 +10,18 @@ use kernel::Operation;
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 
 use crate::App;
-use crate::conditions::ChangeAuthor;
+use crate::conditions::{ChangeAuthor, Tagged};
 use crate::operate::apply_change;
-use crate::response::{ChangeResponse, ReadResponse};
+use crate::response::ChangeResponse;
 
 /// Returns the title, the text and the notice that the first page shows to visitors.
 #[utoipa::path(get, path = "/v1/page", tag = "read", params(ReadQuery), responses((status = 200, body = PageView)))]
 pub async fn page(
     State(app): State<App>,
     QueryParams(query): QueryParams<ReadQuery>,
-) -> Result<ReadResponse<PageView>, Problem> {
-    app.read(app.await_freshness(query.level()).await?, PageView::of).await
+) -> Result<Tagged<PageView>, Problem> {
+    let freshness = app.await_freshness(query.level()).await?;
+    app.read(freshness, |state| (Some(state.page_tag()), PageView::of(state))).await.map(Tagged::uncached)
 }
 
 /// Changes the texts of the first page. They are plain text, and apply at once.
