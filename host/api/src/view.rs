@@ -140,7 +140,7 @@ pub use restore::{
 pub use rules::{ComingRule, RuleView, RulesView, SlotRules};
 use serde::Serialize;
 use serde_json::Value;
-pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, VersionsNext};
+pub use settings::{SettingKeyView, SettingKeys, SettingsNext, SettingsView, ValueInUse, VersionsNext};
 pub use shadow::{
     DiffersView, ShadowFault, ShadowOf, ShadowRound, ShadowStatus, ShadowStop, ShadowView, SumsView, WorstStandingView,
 };

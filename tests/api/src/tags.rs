@@ -1,5 +1,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use kernel::Feature;
+use kernel::operator::names::OperatorRole;
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 
@@ -125,7 +127,7 @@ async fn a_client_with_the_current_tag_gets_no_body() {
         let later = ask(&rig, "GET", path, ("if-none-match", &tag), &Value::Null).await;
         assert_eq!(later.status, StatusCode::NOT_MODIFIED, "a new round does not change the tag");
     }
-    // A node's tag covers only its class, so a read with the current tag still returns the full body.
+    // A node's tag covers only a part of the answer, so a read with the current tag still returns the full body.
     let path = format!("/v1/nodes/{}", key(1).id());
     let tag = tag(&rig.get(&path).await);
     assert_eq!(ask(&rig, "GET", &path, ("if-none-match", &tag), &Value::Null).await.status, StatusCode::OK);
@@ -180,12 +182,83 @@ async fn classes_and_policies_change_only_with_a_current_tag() {
 }
 
 #[tokio::test]
+async fn a_change_that_would_replace_an_unseen_decision_is_refused() {
+    let mut rig = Rig::new().await.with_followers(1).await;
+    let (member, stranger) = (key(1).id().to_string(), key(9).id().to_string());
+    let (node, status) = (format!("/v1/nodes/{member}"), format!("/v1/keys?key={stranger}"));
+    let (endpoint, admit) = (format!("{node}/endpoint"), format!("/v1/keys/{stranger}/admit"));
+
+    for (read, method, path, body) in [
+        (node.as_str(), "PUT", endpoint.as_str(), json!({ "endpoint": "mirror.example.org:443", "reason": "moved" })),
+        (&node, "POST", "/v1/maintenance/add", json!({ "node": member, "duration_ms": 3_600_000, "reason": "disks" })),
+        (&node, "POST", "/v1/maintenance/lift", json!({ "node": member, "reason": "done" })),
+        (&node, "POST", "/v1/bans", json!({ "node": member, "rounds": 50, "reason": "it cheats" })),
+        (&node, "POST", "/v1/bans/lift", json!({ "node": member, "reason": "it does not" })),
+        (&status, "POST", &admit, json!({ "class": 2, "reason": "a friend" })),
+        ("/v1/page", "PUT", "/v1/page", json!({ "notice": "slow", "reason": "news" })),
+    ] {
+        let previewed = tag(&rig.operate("GET", read, &Value::Null).await);
+        rig.settle(&[]).await;
+        let first = ask(&rig, method, path, ("if-match", &previewed), &body).await;
+        assert!(first.status.is_success(), "a round alone is no change: {path}: {}", first.text);
+
+        let second = ask(&rig, method, path, ("if-match", &previewed), &body).await;
+        let current = tag(&rig.operate("GET", read, &Value::Null).await);
+        assert_eq!((second.code().as_str(), tag(&second)), ("changed", current), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_revocation_does_not_end_an_operator_that_its_preview_lacked() {
+    let rig = Rig::new().await;
+    let ada = rig.add_operator("ada", OperatorRole::Admin, None).await;
+    let previewed = tag(&rig.operate("GET", "/v1/operators", &Value::Null).await);
+    let otto = json!({ "name": "otto", "role": "operator", "digest": kernel::Digest::of(b"otto").to_string() });
+    assert_eq!(rig.with_token(&ada, "POST", "/v1/operators", &otto).await.status, StatusCode::CREATED);
+
+    let stale = ask(&rig, "DELETE", "/v1/operators/ada", ("if-match", &previewed), &json!({})).await;
+    assert_eq!(stale.code(), "changed");
+    let current = ask(&rig, "DELETE", "/v1/operators/ada", ("if-match", &tag(&stale)), &json!({})).await;
+    assert_eq!(current.json()["changed"], 2);
+}
+
+#[tokio::test]
+async fn the_page_accepts_a_tag_once_the_upgrade_is_complete() {
+    let rig = Rig::during_upgrade().await;
+    let (read, body) = (tag(&rig.get("/v1/page").await), json!({ "notice": "slow" }));
+    assert_eq!(ask(&rig, "PUT", "/v1/page", ("if-match", &read), &body).await.code(), "bad_if_match");
+
+    rig.raise_level(Feature::SafeDefaults.level()).await;
+    assert_eq!(ask(&rig, "PUT", "/v1/page", ("if-match", &read), &body).await.status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn a_cached_read_of_the_settings_does_not_hide_the_quorum_in_use() {
+    let mut rig = Rig::new().await;
+    let validator = |n: u8| json!({ "node": key(n).id().to_string(), "address": format!("127.0.0.1:72{n:02}") });
+    assert_eq!(rig.operate("POST", "/v1/validators", &validator(1)).await.status, StatusCode::OK);
+    let body = json!({ "settings": { "records.quorum": 9 } });
+    for (method, path) in [("POST", "/v1/settings/preview"), ("PUT", "/v1/settings")] {
+        let answer = rig.operate(method, path, &body).await.json();
+        assert_eq!([&answer["in_use"][0]["set"], &answer["in_use"][0]["used"]], [9, 1], "{answer}");
+    }
+    for _ in 0..3 {
+        rig.settle(&[]).await;
+    }
+
+    let known = tag(&rig.get("/v1/settings").await);
+    assert_eq!(rig.operate("POST", "/v1/validators", &validator(2)).await.status, StatusCode::OK);
+    let later = ask(&rig, "GET", "/v1/settings", ("if-none-match", &known), &Value::Null).await;
+    assert_eq!(later.json()["in_use"][0]["used"], 2, "{}", later.text);
+}
+
+#[tokio::test]
 async fn if_match_is_rejected_on_routes_without_tags() {
     let rig = Rig::new().await.with_followers(1).await;
     let before = rig.fingerprint();
     let ban = json!({ "node": key(1).id().to_string(), "rounds": 5, "reason": "test" });
-    for (path, body) in [("/v1/bans", &ban), ("/v1/rounds/accept", &json!({})), ("/v1/claims", &json!({}))] {
-        let answer = ask(&rig, "POST", path, ("if-match", "\"x\""), body).await;
+    for path in ["/v1/rounds/accept", "/v1/claims"] {
+        let answer = ask(&rig, "POST", path, ("if-match", "\"x\""), &json!({})).await;
         assert_eq!((answer.code().as_str(), answer.status.as_u16()), ("bad_if_match", 400), "{path}");
     }
     let wrong_method = ask(&rig, "PUT", "/v1/bans", ("if-match", "\"x\""), &ban).await;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Difference;
+use super::{Difference, ValueInUse};
 
 /// When a change takes effect.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -138,6 +138,9 @@ pub struct SettingsChanged {
     pub applies_in_ms: u64,
     /// Effects of the change on members; empty if there are none.
     pub warnings: Vec<Warning>,
+    /// The named settings for which the cluster uses another value than the one that is set. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_use: Vec<ValueInUse>,
 }
 
 /// The effects that a change of settings would have.
@@ -147,6 +150,9 @@ pub struct SettingsPreview {
     pub diff: Vec<Difference>,
     /// Effects of the change on members; empty if there are none.
     pub warnings: Vec<Warning>,
+    /// The named settings for which the cluster would use another value than the one that is set. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_use: Vec<ValueInUse>,
     /// Confirms that enforcing checks would make no member down; absent for any other change or result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

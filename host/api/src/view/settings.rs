@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use kernel::base::limits::NOTICE_ROUNDS;
 use kernel::{SettingKey, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,10 +22,62 @@ pub struct SettingsView {
     /// The active settings that have a unit, in words: `30 %`, `1 min 40 s`, `64 MiB`. If 0 stands for a derived value,
     /// this is the derived value.
     pub readable: BTreeMap<String, String>,
+    /// The active settings for which the cluster uses another value than the one that is set.
+    #[serde(default)]
+    pub in_use: Vec<ValueInUse>,
     /// The next change; null if there is none.
     pub next: Option<SettingsNext>,
     /// The next narrower range of accepted versions; null if there is none.
     pub next_versions: Option<VersionsNext>,
+}
+
+/// A setting for which the cluster uses another value than the one that is set.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ValueInUse {
+    /// The key of the setting.
+    pub key: String,
+    /// The value that is set.
+    pub set: u64,
+    /// The value that the cluster uses.
+    pub used: u64,
+    /// Both values and the reason, for people. The wording may change.
+    pub text: String,
+}
+
+impl ValueInUse {
+    /// All such values among `settings`, with the validators of `state`.
+    pub fn all_of(settings: &Settings, state: &State) -> Vec<Self> {
+        let mut all = Vec::new();
+
+        // 0 asks for the least quorum, and without validators there is none.
+        let validators = state.validators.set.len();
+        if settings.quorum > 0 && validators > 0 {
+            let used = state.quorum_with(settings.quorum) as u64;
+            let why = format!("a quorum is more than two thirds of the validators, and at most all {validators}");
+            all.push(Self::new("records.quorum", settings.quorum, used, &why));
+        }
+
+        let used = settings.policy_limits().deadline_ms;
+        all.push(Self::new(
+            "policy_limits.deadline_ms",
+            settings.deadline_ms,
+            used,
+            "a policy gets at most half a round",
+        ));
+
+        if settings.notice_rounds > 0 {
+            let used = settings.notice_rounds.max(NOTICE_ROUNDS);
+            all.push(Self::new("guardrails.notice_rounds", settings.notice_rounds, used, "no change applies sooner"));
+        }
+
+        all.retain(|value| value.used != value.set);
+        all
+    }
+
+    fn new(key: &str, set: u64, used: u64, why: &str) -> Self {
+        let text = format!("{key} is set to {set}, but the cluster uses {used}: {why}");
+        Self { key: key.into(), set, used, text }
+    }
 }
 
 /// A scheduled range of accepted protocol versions.
@@ -67,7 +120,8 @@ impl SettingsView {
             |key: &SettingKey| Some((key.name.into(), readable(key.name, active.number(key.name)?, active)?));
         let readable = Settings::KEYS.iter().filter_map(in_words).collect();
 
-        Self { version: state.meta.settings_version, settings, readable, next, next_versions }
+        let in_use = ValueInUse::all_of(active, state);
+        Self { version: state.meta.settings_version, settings, readable, in_use, next, next_versions }
     }
 }
 

@@ -2,16 +2,18 @@
 
 use api::problem::{Code, Problem};
 use api::request::SetBody;
-use api::view::{Difference, EffectiveFrom, SettingKeys, SettingsChanged, SettingsPreview, SettingsView, Warning};
+use api::view::{
+    Difference, EffectiveFrom, SettingKeys, SettingsChanged, SettingsPreview, SettingsView, ValueInUse, Warning,
+};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
 use kernel::operator::preview::SettingEffect;
-use kernel::{Operation, Rejection, RoundId, SettingChange};
+use kernel::{Operation, Rejection, RoundId, SettingChange, Settings};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
-use rest::tag::IfNoneMatch;
+use rest::tag::{IfNoneMatch, Tag};
 use serde_json::Value;
 
 use crate::App;
@@ -29,8 +31,16 @@ pub async fn settings(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<SettingsView>, Problem> {
     let freshness = app.await_freshness(query.level()).await?;
-    let read = app.read(freshness, |state| (state.settings_tag(), SettingsView::of(state))).await?;
+    let read = app.read(freshness, |state| (etag(state), SettingsView::of(state))).await?;
     Ok(Tagged::cacheable(read, &known))
+}
+
+/// If a quorum is set, the one in use also depends on the number of validators.
+fn etag(state: &Cluster) -> Tag {
+    match state.meta.settings.quorum {
+        0 => state.settings_tag().into(),
+        _ => Tag::with_variant(state.settings_tag(), state.validators.set.len() as u64),
+    }
 }
 
 /// Lists the meaning, unit, bounds and default of the settings.
@@ -82,9 +92,9 @@ pub async fn set(
 ) -> Result<ChangeResponse<SettingsChanged>, Problem> {
     let changes = setting_changes(&body)?;
     let previewed = changes.clone();
-    // An invalid change gets no warnings here. `schedule_change` rejects it, and gives the reason.
-    let warnings =
-        app.read(Freshness::LOCAL, move |state| setting_warnings(state, &previewed).unwrap_or_default()).await?.body;
+    // An invalid change gets no preview here. `schedule_change` rejects it, and gives the reason.
+    let SettingsPreview { warnings, in_use, .. } =
+        app.read(Freshness::LOCAL, move |state| preview_changes(state, &previewed).unwrap_or_default()).await?.body;
 
     let ChangeResponse(status, EffectiveFrom { round, memory_empty, .. }) =
         schedule_change(&app, by, body.reason, Operation::ChangeSettings(changes)).await?;
@@ -92,7 +102,7 @@ pub async fn set(
     let now_ms = app.part.group.now_ms();
     let freshness = app.await_linearizable().await.unwrap_or(Freshness::LOCAL);
     let applies_in_ms = app.read(freshness, move |state| state.applies_in_ms(RoundId(round), now_ms)).await?.body;
-    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms, warnings }))
+    Ok(ChangeResponse(status, SettingsChanged { round, memory_empty, applies_in_ms, warnings, in_use }))
 }
 
 /// Returns the old and new values of a change of settings, and its effects on members, without changing anything.
@@ -118,5 +128,8 @@ fn preview_changes(state: &Cluster, changes: &[SettingChange]) -> Result<Setting
     let note = (starts_enforcing && warnings.is_empty()).then(|| {
         format!("0 of {} nodes would no longer be up: all that are up passed their last check.", state.queue.len())
     });
-    Ok(SettingsPreview { diff: Difference::of_settings(&current, &next), warnings, note })
+
+    let mut in_use = ValueInUse::all_of(&next, state);
+    in_use.retain(|value| changes.iter().any(|change| Settings::full_name(&change.key) == value.key));
+    Ok(SettingsPreview { diff: Difference::of_settings(&current, &next), warnings, in_use, note })
 }

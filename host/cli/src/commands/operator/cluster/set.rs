@@ -83,9 +83,9 @@ impl Set {
         let api = self.connection.operator_api()?;
         let body = SetBody { settings: [(key.into(), value.as_str().into())].into(), reason: self.reason };
 
-        let SettingsPreview { diff, warnings, note: all_clear } =
+        let SettingsPreview { diff, warnings, in_use, note: all_clear } =
             self.confirm.accept_preview(preview(&api, &body).await)?;
-        if let Some(text) = all_clear {
+        for text in all_clear.into_iter().chain(in_use.into_iter().map(|value| value.text)) {
             note(&format!("note: {}", field(&text)));
         }
         for warning in &warnings {
@@ -159,7 +159,8 @@ mod tests {
             (3_600_000, "a.b = 1 from round 9 on, in about 1 h"),
             (0, "a.b = 1 from round 9 on, which is the next one"),
         ] {
-            let answer = SettingsChanged { round: 9, memory_empty: 0, applies_in_ms, warnings: Vec::new() };
+            let answer =
+                SettingsChanged { round: 9, memory_empty: 0, applies_in_ms, warnings: Vec::new(), in_use: Vec::new() };
             assert_eq!(change_text("a.b", "1", &answer), text);
         }
     }
