@@ -373,6 +373,9 @@ async fn earnings_list_the_later_payout_that_paid_the_waiting_points_of_a_period
     close(&rig, json!({ "name": "b", "until": second })).await.ok();
     close(&rig, json!({ "name": "c" })).await.ok();
     assert_eq!([listed(1).await, listed(2).await], [json!(["a", "b"]), json!(["a-late"])]);
+
+    let before_the_cluster = rig.read("/v1/earnings?keys=follower-1&from=2001-01-01&to=2001-01-31").await;
+    assert_eq!(before_the_cluster["payouts"], json!([]));
 }
 
 #[tokio::test]

@@ -73,6 +73,8 @@ pub struct PermitView {
     pub uses: Option<u32>,
     /// Number of keys that have joined with an invitation; null for other roles than `follower`.
     pub used: Option<u32>,
+    /// The named operator with whose token it ends; null if there is none, as for every invitation.
+    pub creator: Option<String>,
     /// The terms of an invitation.
     #[serde(flatten)]
     pub terms: TermsView,
@@ -88,6 +90,7 @@ impl From<&Permit> for PermitView {
             used_by: permit.used_by.map(|node| node.to_string()),
             uses: invitation.map(|invitation| invitation.uses),
             used: invitation.map(|invitation| invitation.used),
+            creator: permit.creator.clone(),
             terms: invitation.map(|invitation| (&invitation.terms).into()).unwrap_or_default(),
         }
     }

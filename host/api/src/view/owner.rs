@@ -68,6 +68,12 @@ impl MaintenanceWindow {
         Self { start_ms, end_ms, status: status.name().into(), reason: None }
     }
 
+    /// A member's active and planned windows, in ascending order of start.
+    pub fn all_open(member: &Member, now_ms: u64, state: &State) -> Vec<Self> {
+        let all = member.all_windows().into_iter().map(|window| Self::of(window, now_ms, state));
+        all.filter(|window| window.status != WindowStatus::Over.name()).collect()
+    }
+
     /// A member's active window that ends last, or else its next one.
     pub fn next(member: &Member, now_ms: u64, state: &State) -> Option<Self> {
         member.next_window(&state.meta, now_ms).map(|window| Self::of(window, now_ms, state))
@@ -287,6 +293,9 @@ pub struct NextMaintenance {
     /// The window.
     #[serde(flatten)]
     pub window: MaintenanceWindow,
+    /// Its other active and planned windows, in ascending order of start. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<MaintenanceWindow>,
 }
 
 /// A page of members with active or planned maintenance.

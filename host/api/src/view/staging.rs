@@ -136,6 +136,9 @@ pub struct DryRunView {
     pub notes: Vec<String>,
     /// The memory that it would get if it were activated now. `differences` begins with the memory of a past round.
     pub handover: Option<HandoverView>,
+    /// The oldest candidate, if staging the policy now would remove it; absent otherwise.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removes: Option<RemovedView>,
     /// The result of `try_on`; absent without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialView>,

@@ -262,7 +262,7 @@ fn clock_warning(machine_ms: u64, cluster_ms: u64) -> Option<String> {
 
 fn windows_text(windows: &[NextMaintenance]) -> String {
     let mut columns = Columns::new(&["name", "key", "start", "end", "status", "by"]);
-    for NextMaintenance { node, name, window } in windows {
+    for NextMaintenance { node, name, window, .. } in windows {
         let by = window.reason.as_ref().map_or_else(|| "owner".into(), |reason| format!("operator: {}", field(reason)));
         columns.row([field(name), short(node), time(window.start_ms), time(window.end_ms), field(&window.status), by]);
     }
@@ -270,7 +270,8 @@ fn windows_text(windows: &[NextMaintenance]) -> String {
 }
 
 pub(crate) fn node_text(answer: &MaintenanceView) -> String {
-    let row = |window| NextMaintenance { node: answer.node.clone(), name: answer.name.clone(), window };
+    let row =
+        |window| NextMaintenance { node: answer.node.clone(), name: answer.name.clone(), window, others: Vec::new() };
     let windows: Vec<_> = answer.windows.iter().cloned().map(row).collect();
     let available = duration_text(answer.available_ms);
     let quota = duration_text(answer.quota_ms);

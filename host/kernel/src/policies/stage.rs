@@ -124,8 +124,7 @@ impl State {
         };
 
         self.meta.unused_components.retain(|(component, _)| *component != stage.component);
-        let evicted =
-            if self.policies.contains_key(&policy) { None } else { self.evict_candidate(stage.slot, effects) };
+        let evicted = self.evict_candidate(stage.slot, &policy, effects);
         effects.writes.push(RowWrite::Policy(policy, Some(Box::new(row.clone()))));
         self.policies.insert(policy, row);
         if let Some((_, removed)) = &evicted {
@@ -309,15 +308,20 @@ impl State {
         self.drop_unused_components(|_, since| settled.since(since) > CANDIDATE_ROUNDS, effects);
     }
 
-    /// Removes and returns the oldest candidate if the slot has [`CANDIDATES`] of them. Rejecting the new candidate
-    /// instead would stop an author who stages one version after the other.
-    fn evict_candidate(&mut self, slot: Slot, effects: &mut Effects) -> Option<(Digest, PolicyRow)> {
+    /// The candidate that makes room for `new`: the oldest one, if the slot has [`CANDIDATES`] of them. Rejecting the new
+    /// candidate instead would stop an author who stages one version after the other.
+    pub fn candidate_to_evict(&self, slot: Slot, new: &Digest) -> Option<Digest> {
         let is_candidate = |(digest, row): &(&Digest, &PolicyRow)| row.slot == slot && !self.uses_policy(slot, digest);
         let candidates: Vec<(RoundId, Digest)> =
             self.policies.iter().filter(is_candidate).map(|(digest, row)| (row.unused_since, *digest)).collect();
-        let (_, oldest) = candidates.iter().min().filter(|_| candidates.len() >= CANDIDATES)?;
-        effects.writes.push(RowWrite::Policy(*oldest, None));
-        self.policies.remove(oldest).map(|row| (*oldest, row))
+        let needs_room = candidates.len() >= CANDIDATES && !self.policies.contains_key(new);
+        candidates.into_iter().min().filter(|_| needs_room).map(|(_, oldest)| oldest)
+    }
+
+    fn evict_candidate(&mut self, slot: Slot, new: &Digest, effects: &mut Effects) -> Option<(Digest, PolicyRow)> {
+        let oldest = self.candidate_to_evict(slot, new)?;
+        effects.writes.push(RowWrite::Policy(oldest, None));
+        self.policies.remove(&oldest).map(|row| (oldest, row))
     }
 
     /// Drops the components that `selects` selects, except those that a policy uses and those that are still waiting to

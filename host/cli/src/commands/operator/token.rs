@@ -221,7 +221,7 @@ fn issued_text(permit: &PermitView) -> String {
 
 fn list_text(answer: &Permits) -> String {
     let mut columns = Columns::new(&["id", "role", "expires", "used by", "uses", "terms"]);
-    for PermitView { digest, role, expires_ms, used_by, uses, used, terms } in &answer.permits {
+    for PermitView { digest, role, expires_ms, used_by, uses, used, terms, .. } in &answer.permits {
         let uses = format!("{} of {}", used.unwrap_or(used_by.is_some().into()), uses.unwrap_or(1));
         columns.row([id_of(digest), field(role), time(*expires_ms), short(used_by), uses, field(&terms_list(terms))]);
     }

@@ -9,6 +9,8 @@ use crate::{NodeId, State};
 /// A payout that may have points of the period.
 pub struct Candidate {
     pub payout: Payout,
+    /// Whether it was closed after the period.
+    pub follows_period: bool,
     /// Whether an earlier payout has covered the whole period, so that this one can only have points that waited.
     is_later: bool,
     /// Whether its own period reaches the end of that one, so that a paid row leaves no point waiting.
@@ -26,7 +28,12 @@ impl State {
             let end_ms = ordered_ms(payout.end_ms());
             if closed_ms >= from_ms {
                 let is_later = paid_until_ms.min(closed_ms) >= to_ms;
-                found.push(Candidate { payout: payout.clone(), is_later, reaches_end: end_ms >= to_ms });
+                found.push(Candidate {
+                    payout: payout.clone(),
+                    follows_period: closed_ms >= to_ms,
+                    is_later,
+                    reaches_end: end_ms >= to_ms,
+                });
             }
 
             // The points of a returned payout wait for the next one.
@@ -57,7 +64,7 @@ impl Coverage {
     /// payout, with their positions.
     pub fn rows<E>(
         &mut self,
-        Candidate { payout, is_later, reaches_end }: &Candidate,
+        Candidate { payout, is_later, reaches_end, .. }: &Candidate,
         rows_of: impl FnOnce(&Payout, &BTreeSet<NodeId>) -> Result<Vec<(usize, PayoutRow)>, E>,
     ) -> Result<Vec<(usize, PayoutRow)>, E> {
         let rows = match is_later {

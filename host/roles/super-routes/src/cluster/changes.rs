@@ -43,7 +43,7 @@ list_query! {
         pub node: Option<String>,
         /// Only changes with this `author`: an operator's name, or for example `admin token`.
         pub operator: Option<String>,
-        /// Only changes that have all these words in their text, differences, author or reason, in any case.
+        /// Only changes that have all these words in their kind, text, differences, author or reason, in any case.
         pub search: Option<String>,
         /// `false` leaves out the bookkeeping of supers, and `true` lists only that.
         pub routine: Option<bool>,
@@ -169,7 +169,8 @@ impl Filter {
 
 /// Whether the texts that readers see of a change have all words of `search`, in any case.
 fn has_words(change: &ChangeView, search: &str) -> bool {
-    let shown = [&change.text, &change.author].into_iter().chain(&change.reason);
+    let kind = change.kind.replace('_', " ");
+    let shown = [&kind, &change.text, &change.author].into_iter().chain(&change.reason);
     let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
     let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
     search.to_lowercase().split_whitespace().all(|word| all.contains(word))

@@ -77,7 +77,7 @@ list_query! {
     }
 }
 
-/// Lists the active or next maintenance window of each member that has one.
+/// Lists the active or next maintenance window of each member that has one, with its other windows.
 #[utoipa::path(get, path = "/v1/maintenance", operation_id = "maintenance", tag = "read", params(MaintenanceQuery),
     responses((status = 200, body = MaintenanceList)))]
 pub async fn list(
@@ -135,5 +135,7 @@ fn list_by_start(sorted: SortedPage, now_ms: u64, state: &Cluster) -> Maintenanc
 
 fn next_maintenance(node: &NodeId, member: &Member, now_ms: u64, state: &Cluster) -> Option<NextMaintenance> {
     let window = MaintenanceWindow::next(member, now_ms, state)?;
-    Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window })
+    let mut others = MaintenanceWindow::all_open(member, now_ms, state);
+    others.retain(|other| *other != window);
+    Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window, others })
 }

@@ -323,6 +323,8 @@ async fn preview(
 fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Cluster) -> DryRunView {
     let schema = MemorySchema::new(policy.description, policy.component);
     let handover = state.handover_to(slot, digest, schema, Switch::Activation);
+    let evicted =
+        state.candidate_to_evict(slot, &digest).and_then(|oldest| Some((oldest, state.policies.get(&oldest)?)));
 
     DryRunView {
         digest: digest.to_string(),
@@ -334,6 +336,8 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         diff: Difference::to_active(slot, policy, state),
         notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
         handover: Some(handover.into()),
+        removes: evicted
+            .map(|(oldest, row)| RemovedView { digest: oldest.to_string(), name: non_empty(&row.description.name) }),
         trial: None,
         verdict: None,
     }

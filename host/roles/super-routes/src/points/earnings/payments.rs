@@ -33,12 +33,15 @@ pub(super) fn read(
     owner: Option<NodeId>,
     address_scope: Option<&OwnNodes>,
 ) -> Result<Option<Vec<Payment>>, StoreError> {
+    // A payout after the period can only have paid points of the period if there were any.
+    let has_income = !current_keys.is_empty();
+
     // The store finds a row by the key of its node or of its owner. The owner's key adds the rows of nodes that it had
     // at the payout, but that are not in `nodes`.
     let mut coverage = Coverage::new(nodes.iter().copied().chain(owner), current_keys);
     let mut payments = Vec::new();
     let mut row_count = 0;
-    for candidate in candidates {
+    for candidate in candidates.iter().filter(|candidate| has_income || !candidate.follows_period) {
         let payout = &candidate.payout;
         let rows = coverage.rows(candidate, |payout, keys| store.payout_rows_of(payout, keys))?;
 
