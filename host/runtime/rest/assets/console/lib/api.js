@@ -8,6 +8,8 @@ export const ROOT = new URL("../../", import.meta.url);
 Object.assign(ROOT, { username: "", password: "" });
 /** The longest silence. It is longer than the node's own timeout, whose error says more. */
 const TIMEOUT_MS = 35_000;
+/** The repeat of a conditional change fails only if the tag changes again between a read and the next request. */
+const MAX_ATTEMPTS = 10;
 
 /** The operator's token; empty if nobody is signed in. One proxy can serve several nodes, each with its own token. */
 export const token = createSavedStore("sessionStorage", `pingward.token${ROOT.pathname}`, "");
@@ -84,20 +86,39 @@ export async function get(path, options) {
   return (await request(`${path}${path.includes("?") ? "&" : "?"}read=local`, options)).json();
 }
 
-/** Reads the cluster's latest state, with the tag that makes a change depend on it. */
-export async function getTagged(path) {
+/**
+ * Reads the cluster's latest state for a preview. The result is the `condition` of the change.
+ *
+ * `select(data)` returns what the change ends or replaces, which the result has as `shown`.
+ */
+export async function readCondition(path, select = (data) => data) {
   const response = await request(path);
-  return { data: await response.json(), tag: response.headers.get("etag") };
+  const data = await response.json();
+  return { data, shown: await select(data), tag: response.headers.get("etag"), readAgain: () => readCondition(path, select) };
 }
 
-/** Sends JSON. A request that is repeated with the same `key` takes effect once. */
-export async function send(method, path, body, { key, tag } = {}) {
-  const headers = {
-    "content-type": "application/json",
-    ...(key && { "idempotency-key": key }),
-    ...(tag && { "if-match": tag }),
-  };
-  return (await request(path, { method, headers, body: JSON.stringify(body) })).json();
+/**
+ * Sends JSON. A request that is repeated with the same `key` takes effect once.
+ *
+ * With a `condition`, it fails with the code `changed` if the preview would show something else. The supers check the
+ * tag, which covers more than that. So the request is repeated with the current tag while the preview is still true.
+ */
+export async function send(method, path, body, { key, condition } = {}) {
+  let tag = condition?.tag;
+  for (let attempt = 1; ; attempt++) {
+    const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }), ...(tag && { "if-match": tag }) };
+    try {
+      return await (await request(path, { method, headers, body: JSON.stringify(body) })).json();
+    } catch (error) {
+      // During an upgrade, some changes accept no tag yet. Then only this page compares.
+      const isTagRefused = tag && ["changed", "bad_if_match"].includes(error.code);
+      if (!isTagRefused || attempt === MAX_ATTEMPTS) throw error;
+
+      const latest = await condition.readAgain();
+      if (JSON.stringify(latest.shown) !== JSON.stringify(condition.shown)) throw new Problem({ code: "changed", detail: error.message });
+      tag = error.code === "changed" ? latest.tag : null;
+    }
+  }
 }
 
 /** A new idempotency key. Pages without TLS have no `crypto.randomUUID`. */

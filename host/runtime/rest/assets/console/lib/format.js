@@ -39,17 +39,21 @@ export function clock(ms) {
   return [date.getHours(), date.getMinutes(), date.getSeconds()].map(pad).join(":");
 }
 
-/** The time of day, with the date unless it is today. */
-export const time = optional((ms) => {
+/** The date, in the browser's zone. */
+export function day(ms) {
   const date = new Date(ms);
-  if (date.toDateString() === new Date().toDateString()) return clock(ms);
-  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())} ${clock(ms)}`;
-});
+  return `${date.getFullYear()}-${pad(date.getMonth() + 1)}-${pad(date.getDate())}`;
+}
+
+export const dayAndClock = optional((ms) => `${day(ms)} ${clock(ms)}`);
+
+/** The time of day, with the date unless it is today. */
+export const time = optional((ms) => (day(ms) === day(Date.now()) ? clock(ms) : dayAndClock(ms)));
 
 /** The API writes the times within its sentences in UTC. This shows them like all other times. */
 export const withLocalTimes = (text) =>
-  text?.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\dZ)/g, (utc, day, hour) => {
-    const ms = Date.parse(`${day}T${hour}`);
+  text?.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\dZ)/g, (utc, date, hour) => {
+    const ms = Date.parse(`${date}T${hour}`);
     return Number.isNaN(ms) ? utc : time(ms);
   });
 

@@ -30,11 +30,15 @@ export const PERIODS = {
   "last-year": { title: "Last year", by: "month", days: (y) => [date(y - 1, 0, 1), date(y, 0, 0)] },
 };
 
-/** Completes the parameters of an address. With `from` or `to`, the `period` is empty. */
+export const OTHER_DATES = "other";
+
+/** Completes the parameters of an address. Its dates decide: the `period` is `OTHER_DATES` unless it has these dates today. */
 export function readPeriod(query) {
   const tz = query.tz || BROWSER_ZONE;
   const name = Object.hasOwn(PERIODS, query.period) ? query.period : "30-days";
   const [from, to] = PERIODS[name].days(...today(tz));
   const by = ["day", "month"].includes(query.by) ? query.by : PERIODS[name].by;
-  return { period: query.from || query.to ? "" : name, by, tz, from: query.from || from, to: query.to || to };
+  const dates = { from: query.from || from, to: query.to || to };
+  const isNamed = query.period !== OTHER_DATES && dates.from === from && dates.to === to;
+  return { period: isNamed ? name : OTHER_DATES, by, tz, ...dates };
 }

@@ -120,7 +120,9 @@ function checkSignatures({ record }) {
 }
 
 const NO_KEYS = "The validators' keys are not available, so the signers are unknown.";
-const UNCONFIRMED = "Do not trust this record yet: newer keys must confirm it.";
+
+/** The keys neither confirm nor refute a signature, because they may be older. */
+class OldKeys extends Error {}
 
 const isWithin = (span, number) =>
   span != null && span.first <= number && (number <= span.last || span.last === Number.MAX_SAFE_INTEGER);
@@ -146,16 +148,22 @@ function checkEnd({ certificate, ordered_ms }, endMs) {
   );
 }
 
-/** The keys of the set that a record's certificate names, if that set can have sealed it, and whether it is the present one. */
-function setOf(record, directory) {
-  const { cluster, set_version } = record.certificate;
+/** The set of validators that a certificate or a statement names, with its incarnation. Throws if it is unknown or withdrawn. */
+export function findSet({ cluster, set_version }, directory) {
   const { validators } = directory;
   const incarnation =
     directory.cluster === cluster ? validators : validators.earlier?.find((old) => old.cluster === cluster);
-  ensure(incarnation, `The keys belong to another cluster, or are from before a restore. ${UNCONFIRMED}`);
+  if (!incarnation) throw new OldKeys("The keys belong to another cluster, or are from before a restore.");
   const set = incarnation.sets.find(({ version }) => version === set_version);
-  ensure(set, `The keys have no set of version ${set_version}. ${UNCONFIRMED}`);
+  if (!set) throw new OldKeys(`The keys have no set of version ${set_version}.`);
   ensure(set.withdrawn_ms == null, `An admin has withdrawn the set ${set_version} of validators.`);
+  return { set, incarnation };
+}
+
+/** The keys of the set that a record's certificate names, if that set can have sealed it, and whether it is the present one. */
+function setOf(record, directory) {
+  const [{ set_version }, { validators }] = [record.certificate, directory];
+  const { set, incarnation } = findSet(record.certificate, directory);
   if (incarnation.end) checkEnd(record, incarnation.end.time_ms);
   const ended = incarnation.tenures?.find(({ sets }) => isWithin(sets, set_version));
   if (ended) checkTenure(record, ended.tenure);
@@ -208,7 +216,7 @@ export function checkProof(record, directory, wanted) {
     try {
       return { name, ...check({ record, directory, wanted }) };
     } catch (error) {
-      return { name, result: "failed", text: error.message };
+      return { name, result: error instanceof OldKeys ? "not confirmed" : "failed", text: error.message };
     }
   });
 }

@@ -19,6 +19,9 @@ export const isOwnOnly = (who) => Boolean(who?.key && !who.public);
 export const hasRole = (who, role) => ROLES.indexOf(who?.role) >= ROLES.indexOf(role);
 export const useRole = (role) => hasRole(useStore(session), role);
 
+/** The role that each hidden button of the screen needs. */
+export const lackingRoles = createStore([]);
+
 const identify = async (bearer, options) => (await request("v1/whoami?read=local", { ...options, bearer })).json();
 
 /** Reads the session, unless it is fresh or cannot change. */

@@ -22,8 +22,8 @@ export const stateWord = (state) => state.replaceAll("_", " ");
 export const hasLeft = ({ state }) => ["retired", "expelled", "dropped"].includes(state);
 /** As the API's filter has it: a listed node serves its ban as a suspension, and probation follows a ban. */
 export const standingOf = (node) => (node.banned ? "banned" : node.ban_ended ? "probation" : node.standing);
-/** The standing, if it adds something to the state. "Good" would mislead beside a node that is down. */
-export const notableStanding = (node) => !hasLeft(node) && !["good", node.state].includes(standingOf(node)) && standingOf(node);
+/** The standing, if it adds something to the state. "Good" would mislead beside a node that is down, and "probation" before its return. */
+export const notableStanding = (node) => !hasLeft(node) && !node.ban_ended && !["good", node.state].includes(standingOf(node)) && standingOf(node);
 
 /** For the network, and for a group of nodes. */
 export const HEALTH_TONES = { healthy: "good", degraded: "warn", down: "bad", unknown: "plain", empty: "plain" };

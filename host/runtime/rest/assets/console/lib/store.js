@@ -29,6 +29,10 @@ export function createSavedStore(storage, key, fallback) {
   };
   const store = createStore(attempt((saved) => saved.getItem(key)) ?? fallback);
   store.subscribe((text) => attempt((saved) => (text ? saved.setItem(key, text) : saved.removeItem(key))));
+  // Otherwise this tab would later overwrite what another one has saved.
+  addEventListener("storage", (event) => {
+    if (event.key === key) store.set(attempt((saved) => saved.getItem(key)) ?? fallback);
+  });
   return store;
 }
 

@@ -1,16 +1,17 @@
 // Who may join, and who may operate. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { Problem, get, getTagged, send } from "../lib/api.js";
+import { Problem, get, readCondition, request, send } from "../lib/api.js";
 import { count, exactDuration, short, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { hasRole, session } from "../lib/session.js";
 import { createInvitationSecret, createOperatorToken, encodeFollowerToken } from "../lib/tokens.js";
 import { Facts, Notice, code } from "./basics.js";
-import { ExactField, KeyField, LengthField, PublicityField, readLength, readPublicity } from "./fields.js";
+import { ExactField, KeyField, LengthField, NumberField, PublicityField, readLength, readPublicity } from "./fields.js";
 
 const MAX_INVITATION_MS = 30 * 86_400_000;
 const MAX_USES = 1_000_000;
+const MAX_CLASS = 2 ** 32 - 1;
 const LOCAL_ADDRESS = /^(localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\]):/;
 export const ROLE_RIGHTS = {
   auditor: "reads everything, including backups and addresses",
@@ -21,12 +22,18 @@ export const ROLE_RIGHTS = {
 /** The id by which the commands name a permit. */
 export const permitId = ({ digest }) => digest.replace("sha256:", "").slice(0, 12);
 
+/** The latest ones, which the node that serves the page may not have yet. */
+const readPermits = async () => (await (await request("v1/permits")).json()).permits;
+
+export const describeTerms = (terms) =>
+  [terms.class && `class ${terms.class}`, terms.owner && `owner ${short(terms.owner)}`, terms.endpoint].filter(Boolean).join(", ");
+
 const secretView = (text, use) => html`<div class="stack secret">
   ${code(text)}<p>Copy it now: it is shown only once. ${use}</p>
 </div>`;
 
 const TermsFields = () => html`
-  <label>Class, if policies use one<input name="class" type="number" min="0" /></label>
+  <${NumberField} label="Class, if policies use one" name="class" max=${MAX_CLASS} />
   <${KeyField} label="Owner key, if another key owns the points" name="owner" />
   ${
     hasRole(session.get(), "admin") &&
@@ -47,7 +54,7 @@ export const invite = {
   title: "Invite nodes",
   needs: "operator",
   fields: html`
-    <label>Number of nodes<input name="uses" type="number" min="1" max=${MAX_USES} defaultValue="1" required /></label>
+    <${NumberField} label="Number of nodes" name="uses" min=${1} max=${MAX_USES} defaultValue="1" required />
     <${LengthField} label="Valid for" amount="1" unit="days" />
     <${TermsFields} />`,
   async preview(values) {
@@ -74,8 +81,11 @@ export const invite = {
           { digest, role: "follower", valid_ms: validMs, uses, ...terms, reason },
           { key },
         );
-        const { data } = await getTagged("v1/permits");
-        const expiresMs = data.permits.find((permit) => permit.digest === digest)?.expires_ms;
+        const permits = await readPermits().catch((error) => {
+          // The invitation exists, and only a repeat can show its token.
+          throw new Problem({ code: "outcome_unknown", detail: error.message });
+        });
+        const expiresMs = permits.find((permit) => permit.digest === digest)?.expires_ms;
         if (!expiresMs)
           throw new Problem({ detail: "The invitation has expired or was revoked", hint: "Cancel and start again." });
         return {
@@ -104,11 +114,19 @@ export const revokePermit = (permit) => ({
   }),
 });
 
-function planAdmission(node, terms, effect) {
+function earlierDecision(status) {
+  if (status?.status === "expelled") {
+    return html`<${Notice} tone="warn" title="This takes back the expulsion of ${time(status.time_ms)}" quote=${status.reason} />`;
+  }
+  return status?.status === "admitted" && html`<${Notice} tone="warn" title="This replaces an admission with ${describeTerms(status) || "no terms"}" />`;
+}
+
+async function planAdmission(node, terms, effect) {
+  const condition = await readCondition(`v1/keys?key=${node}`, ({ keys }) => keys[0]);
   return {
-    effect: html`<${Facts} of=${{ Key: code(node), ...termsFacts(terms) }} /><p>${effect}</p>`,
+    effect: html`${earlierDecision(condition.shown)}<${Facts} of=${{ Key: code(node), ...termsFacts(terms) }} /><p>${effect}</p>`,
     async apply(reason, key) {
-      const { changed } = await send("POST", `v1/keys/${node}/admit`, { ...terms, reason }, { key });
+      const { changed } = await send("POST", `v1/keys/${node}/admit`, { ...terms, reason }, { key, condition });
       return `The key ${short(node)} ${changed ? "is admitted" : "was already admitted"}.`;
     },
   };
@@ -161,17 +179,39 @@ export const addOperator = {
   },
 };
 
+/** The names of the operators and of the join tokens that end with an operator's token. */
+async function findDependents(name, operators) {
+  const ending = new Set([name]);
+  // The loop also visits the names that it adds.
+  for (const creator of ending) operators.filter((one) => one.creator === creator).forEach((one) => ending.add(one.name));
+
+  const permits = (await readPermits()).filter(({ creator }) => ending.has(creator));
+  return {
+    addedMs: operators.find((one) => one.name === name)?.added_ms,
+    names: [...ending].slice(1),
+    permits: permits.map((permit) => `${permitId(permit)} for a ${permit.role}`),
+  };
+}
+
 export const revokeOperator = ({ name }) => ({
   label: "Revoke",
   title: `Revoke the token of ${name}`,
   needs: "admin",
   isHarmful: true,
-  preview: () => ({
-    effect: html`<p>The token stops working on all supers, and so do the tokens of all operators who were added with it or with theirs. Earlier changes stay, with the name ${name}.</p>
-      ${name === session.get().name && html`<${Notice} tone="warn" title="This is your own token, so you will be signed out" />`}`,
-    async apply(reason, key) {
-      await send("DELETE", `v1/operators/${name}`, { reason }, { key });
-      return `The token of ${name} is revoked.`;
-    },
-  }),
+  async preview() {
+    const condition = await readCondition("v1/operators", ({ operators }) => findDependents(name, operators));
+    const { addedMs, names, permits } = condition.shown;
+    if (!addedMs) throw new Problem({ detail: `The token of ${name} is revoked already` });
+
+    const dependents = html`<${Facts} of=${{ "Operators that end with it": names.join(", ") || null, "Join tokens that end with it": permits.join(", ") || null }} />`;
+    return {
+      effect: html`<p>The token stops working on all supers. Earlier changes stay, with the name ${name}.</p>
+        ${dependents}
+        ${[name, ...names].includes(session.get().name) && html`<${Notice} tone="warn" title="Your own token ends, so you will be signed out" />`}`,
+      async apply(reason, key) {
+        await send("DELETE", `v1/operators/${name}`, { reason }, { key, condition });
+        return { text: `The token of ${name} is revoked.`, more: dependents };
+      },
+    };
+  },
 });

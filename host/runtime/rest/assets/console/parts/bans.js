@@ -1,19 +1,34 @@
 // The table of bans.
 
 import { html } from "../vendor/preact.js";
-import { NONE, actor, time } from "../lib/format.js";
+import { NONE, actor, capitalize, time, withLocalTimes } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
+import { setQuery } from "../lib/router.js";
 import { useRole } from "../lib/session.js";
-import { nodeLink } from "./basics.js";
+import { Card, Select, nodeLink } from "./basics.js";
 import { actionButton } from "./dialog.js";
 import { causeOf } from "./node-state.js";
 import { liftBan } from "./node-actions.js";
-import { History } from "./table.js";
+import { History, PagedTable } from "./table.js";
 
 const isInForce = (ban) => ban.active && !ban.over;
 const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
 
-export function Bans({ status }) {
+const FILTERS = [
+  ["", "All bans"],
+  ["in-force", "Bans in force"],
+];
+const BANNED_COLUMNS = {
+  Node: nodeLink,
+  Cause: (node) => capitalize(withLocalTimes(node.state_cause ?? node.reason ?? NONE)),
+  State: (node) => html`<${LiftButton} ban=${node} />`,
+};
+
+/** History can have forgotten the start of a long ban, so this lists the nodes. */
+const BansInForce = () => html`
+  <${PagedTable} path="v1/nodes?standing=banned&sort=name" field="nodes" columns=${BANNED_COLUMNS} rowKey=${({ node }) => node} none="No ban is in force." />`;
+
+function AllBans({ status }) {
   const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
   const end = (round) => time(status.settled_ms + (round - status.round) * roundMs);
   const columns = {
@@ -28,4 +43,9 @@ export function Bans({ status }) {
     State: (ban) => (isInForce(ban) ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`),
   };
   return html`<${History} path="v1/bans" field="bans" columns=${columns} none="No node has been banned." />`;
+}
+
+export function Bans({ status, query: { only = "" } }) {
+  const filter = html`<${Select} label="Filter the bans" value=${only} options=${FILTERS} onChange=${(only) => setQuery({ only })} />`;
+  return html`<${Card} title="Bans" actions=${filter}>${only ? html`<${BansInForce} />` : html`<${AllBans} status=${status} />`}<//>`;
 }

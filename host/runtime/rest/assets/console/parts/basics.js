@@ -1,15 +1,17 @@
 // The building blocks of all screens.
 
 import { html, useLayoutEffect, useState } from "../vendor/preact.js";
-import { NONE, capitalize, nodeName } from "../lib/format.js";
+import { NONE, capitalize, nodeName, withLocalTimes } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { pageTitle } from "../lib/router.js";
+import { lackingRoles, session } from "../lib/session.js";
 import { STATE_TONES, stateWord } from "../lib/states.js";
+import { useStore } from "../lib/store.js";
 
 /** For words other than the states of nodes. */
 const TONES = {
   good: ["good", "ready", "signed", "passed", "connected", "active", "leader", "accepted", "admitted", "paid"],
-  warn: ["warned", "waiting", "ordered", "suspect", "not checked", "open"],
+  warn: ["warned", "waiting", "ordered", "suspect", "not checked", "not confirmed", "open"],
   bad: ["failed", "refused", "disconnected", "charged"],
   info: ["probation", "scheduled", "shadow", "staged", "planned"],
 };
@@ -36,6 +38,12 @@ export const empty = (text) => html`<p class="empty">${withCode(text)}</p>`;
 /** Shows the parts between backticks as commands. It is only for our own texts, not for reasons. */
 export const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? code(part) : part));
 
+/** Tells an operator why buttons are missing. Visitors expect none. */
+function RoleNote() {
+  const [role, needed] = [useStore(session)?.role, [...new Set(useStore(lackingRoles))]];
+  return role && needed.length > 0 && html`<p class="muted">You have the role ${role}. Some changes on this screen need the role ${needed.join(" or ")}.</p>`;
+}
+
 export function Page({ title, about, actions, children }) {
   useLayoutEffect(() => {
     pageTitle.set(title);
@@ -43,7 +51,7 @@ export function Page({ title, about, actions, children }) {
   }, [title]);
   return html`
     <div class="page-head">
-      <div><h1 tabindex="-1">${title}</h1>${about && html`<p class="muted">${about}</p>`}</div>
+      <div><h1 tabindex="-1">${title}</h1>${about && html`<p class="muted">${about}</p>`}<${RoleNote} /></div>
       <div class="actions">${actions}</div>
     </div>
     ${children}`;
@@ -118,7 +126,7 @@ export const Notice = ({ tone, title, hint, parts, quote, children }) => html`
   </div>`;
 
 export const Failure = ({ error }) =>
-  error && html`<div role="alert"><${Notice} tone="bad" title=${error.message} hint=${error.hint} parts=${error.hint_parts} /></div>`;
+  error && html`<div role="alert"><${Notice} tone="bad" title=${withCode(withLocalTimes(error.message))} hint=${withLocalTimes(error.hint)} parts=${error.hint_parts} /></div>`;
 
 /** Shows a resource: a placeholder, its error, or what the child function makes of its data. */
 export function Loaded({ from: { data, error }, label = "Loading…", children }) {

@@ -205,6 +205,8 @@ export function Plot({ kind, rows, lines, marks = [], height = 180, summary }) {
   useEffect(() => {
     const column = (line, at) => rows.map((row) => (kind.hasBars ? stackedValue(lines, at, row) : line.value(row)));
     plot.current.setData([rows.map(kind.x), ...lines.map(column)]);
+    // A full plot of bars keeps its scale, and uPlot would then keep the labels of the earlier rows.
+    plot.current.redraw(false, true);
   }, [rows]);
   const describe = ({ label, value }) => {
     const values = rows.map(value);

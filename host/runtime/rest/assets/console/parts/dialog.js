@@ -3,7 +3,7 @@
 import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
 import { Problem, createKey } from "../lib/api.js";
 import { reload } from "../lib/live.js";
-import { hasRole, isLocked, session, useRole } from "../lib/session.js";
+import { hasRole, lackingRoles, session, useRole } from "../lib/session.js";
 import { createStore, useStore } from "../lib/store.js";
 import { Notice } from "./basics.js";
 import { ReasonField } from "./fields.js";
@@ -12,19 +12,29 @@ import { SignIn } from "./sign-in.js";
 
 const SIGN_IN = { title: "Sign in" };
 const REASON_LENGTH = 200;
+const STALE = { detail: "The cluster changed after this preview", hint: "Nothing was done. Preview it again." };
+const UNANSWERED_HINT =
+  "The change may have been made. Confirm it again to see its result: it takes effect only once. If you cancel, any new token is lost.";
 const opened = createStore(null);
+/** Whether a change is in flight. Closing the dialog would not stop it, but would lose its result. */
+const sending = createStore(false);
 /** Whether the open dialog has made its change. */
 let hasChanged = false;
 const close = () => document.querySelector("dialog")?.close();
 
 export const openSignIn = () => opened.set(SIGN_IN);
 
-// A dialog has data of the cluster, which a locked page must not show.
-session.subscribe((who) => isLocked(who) && opened.set(null));
+addEventListener("beforeunload", (event) => void (sending.get() && event.preventDefault()));
 
-const ActionButton = ({ action, style }) =>
-  useRole(action.needs) &&
-  html`<button class=${style} title=${action.title} onClick=${() => opened.set(action)}>${action.label}…</button>`;
+function ActionButton({ action, style }) {
+  const isAllowed = useRole(action.needs);
+  useLayoutEffect(() => {
+    if (isAllowed) return;
+    lackingRoles.set([...lackingRoles.get(), action.needs]);
+    return () => lackingRoles.set(lackingRoles.get().toSpliced(lackingRoles.get().indexOf(action.needs), 1));
+  }, [isAllowed, action.needs]);
+  return isAllowed && html`<button class=${style} title=${action.title} onClick=${() => opened.set(action)}>${action.label}…</button>`;
+}
 
 /**
  * A button that opens the dialog of an action, which has:
@@ -35,8 +45,10 @@ const ActionButton = ({ action, style }) =>
  * - `preview(values)`, which changes nothing and returns `{ effect, apply }`, which can also have `isHarmful`;
  * - the optional flags `isHarmful` and `hasNoReason`, and an optional `reason` with another `label` and `maxLength`.
  *
- * `apply(reason, key)` makes the change that `effect` shows. It returns a sentence about the result, or `{ text, more }`
- * with a view to show below the sentence.
+ * `effect` names all that the change ends or replaces. `preview` reads that with `readCondition`.
+ *
+ * `apply(reason, key)` makes the change, and sends that condition along. It returns a sentence about the result, or
+ * `{ text, more }` with a view to show below the sentence.
  */
 export const actionButton = (action, style) =>
   html`<${ActionButton} key=${action.title} action=${action} style=${style} />`;
@@ -51,60 +63,82 @@ function Result({ text, more }) {
   </div>`;
 }
 
+/** Takes the place of an action's forms while the session does not allow it. */
+function NewSignIn({ who, needs }) {
+  return html`<div class="stack">
+    ${who.role && html`<${Notice} tone="warn" title="This needs the role ${needs}, and you have the role ${who.role}" />`}
+    <p>Sign in to continue. What you have entered stays.</p>
+    <${SignIn} cancel=${close} />
+  </div>`;
+}
+
 function Steps({ action }) {
+  const [who, isSending] = [useStore(session), useStore(sending)];
   const [plan, setPlan] = useState(null);
   const [result, setResult] = useState(null);
+  const typedReason = useRef("");
+  // The change can end the session, so its result comes first.
   if (result) return html`<${Result} ...${result.text ? result : { text: result }} />`;
+
   // One key per plan: if an answer is lost, confirming again does not repeat the change.
-  const preview = async (values) => setPlan({ ...(await action.preview(values)), key: createKey() });
+  const preview = async (values) => setPlan({ ...(await action.preview(values)), values, key: createKey() });
   async function confirm({ reason }) {
+    sending.set(true);
     try {
-      setResult(await plan.apply(reason, plan.key));
+      setResult(await plan.apply(reason?.trim(), plan.key));
       hasChanged = true;
     } catch (error) {
-      if (error.code !== "changed") throw error;
-      throw new Problem({
-        detail: "The cluster changed after this preview",
-        hint: "Nothing was done. Cancel and start again.",
-      });
+      const isStale = error.code === "changed";
+      const isUnanswered = !(error instanceof Problem) || ["unreachable", "outcome_unknown"].includes(error.code);
+      setPlan({ ...plan, isStale, mayBeApplied: !isStale && (isUnanswered || plan.mayBeApplied) });
+      if (isStale) throw new Problem(STALE);
+      throw isUnanswered ? new Problem({ detail: error.message, hint: UNANSWERED_HINT }) : error;
     } finally {
+      sending.set(false);
       reload();
     }
   }
-  const reasonLabel = `Reason, for the ${session.get().public ? "public " : ""}change log`;
+
+  const next = plan?.isStale
+    ? { submit: () => preview(plan.values), label: "Preview again" }
+    : { submit: confirm, label: action.confirmLabel ?? action.label, style: action.isHarmful || plan?.isHarmful ? "danger" : "primary", isBinding: true };
+  // Another input or reason would be another request.
+  const isFixed = isSending || plan?.mayBeApplied;
+  const reason = { label: `Reason, for the ${who.public ? "public " : ""}change log`, maxLength: REASON_LENGTH, ...action.reason };
+  // The forms are only hidden, so that they keep what was typed.
+  const isAllowed = hasRole(who, action.needs) || isSending;
   return html`
-    <div hidden=${Boolean(plan)}>
+    ${!isAllowed && html`<${NewSignIn} who=${who} needs=${action.needs} />`}
+    <div hidden=${!isAllowed || Boolean(plan)}>
       <${Form} submit=${preview} cancel=${close} label="Preview" submitsAtOnce=${!action.fields}>${action.fields}<//>
     </div>
-    ${
-      plan &&
-      html`<${Form} submit=${confirm} cancel=${close} label=${action.confirmLabel ?? action.label} style=${action.isHarmful || plan.isHarmful ? "danger" : "primary"}>
-      <div class="preview" role="region" aria-label="Preview" tabindex="0">${plan.effect}</div>
-      ${!action.hasNoReason && html`<${ReasonField} label=${reasonLabel} maxLength=${REASON_LENGTH} ...${action.reason} />`}
-      ${action.fields && html`<button type="button" class="link" onClick=${() => setPlan(null)}>Edit the input</button>`}
-    <//>`
-    }`;
-}
-
-/** If the token ends while an action is open, the action starts again after a new sign-in. */
-function Content({ action }) {
-  const who = useStore(session);
-  if (action === SIGN_IN) return html`<${SignIn} cancel=${close} done=${close} />`;
-  if (!who.role) return html`<${SignIn} cancel=${close} />`;
-  if (hasRole(who, action.needs)) return html`<${Steps} key=${action} action=${action} />`;
-  return html`<${Notice} tone="warn" title="This needs the role ${action.needs}, and you have the role ${who.role}">
-    <button onClick=${close}>Close</button>
-  <//>`;
+    <div hidden=${!isAllowed}>
+      ${
+        plan &&
+        html`<${Form} key=${plan.key} cancel=${close} ...${next}>
+        <div class="preview" role="region" aria-label="Preview" tabindex="0">${plan.effect}</div>
+        ${
+          !action.hasNoReason &&
+          html`<${ReasonField} ...${reason} readOnly=${isFixed} defaultValue=${typedReason.current}
+          onInput=${({ target }) => (typedReason.current = target.value)} />`
+        }
+        ${action.fields && html`<button type="button" class="link" disabled=${isFixed} onClick=${() => setPlan(null)}>Edit the input</button>`}
+      <//>`
+      }
+    </div>`;
 }
 
 export function Dialogs() {
-  const action = useStore(opened);
+  const [action, isSending] = [useStore(opened), useStore(sending)];
   const dialog = useRef();
   // One action can lead to the next one in the same dialog.
   useLayoutEffect(() => void (dialog.current?.open || dialog.current?.showModal()), [action]);
   function onClose(event) {
     // The event arrives late, when the next action may be open already.
     if (event.target.open) return;
+    // A browser that ignores `closedby` still closes the dialog at Escape.
+    if (sending.get()) return event.target.showModal();
+
     opened.set(null);
     // The browser returns the focus to the action's button, which a change often removes.
     if (hasChanged) document.querySelector("main h1")?.focus({ preventScroll: true });
@@ -112,9 +146,9 @@ export function Dialogs() {
   }
   return (
     action &&
-    html`<dialog ref=${dialog} aria-labelledby="dialog-title" onClose=${onClose}>
+    html`<dialog ref=${dialog} aria-labelledby="dialog-title" closedby=${isSending ? "none" : "closerequest"} onClose=${onClose}>
     <h2 id="dialog-title">${action.title}</h2>
-    <${Content} action=${action} />
+    ${action === SIGN_IN ? html`<${SignIn} cancel=${close} done=${close} />` : html`<${Steps} key=${action} action=${action} />`}
   </dialog>`
   );
 }

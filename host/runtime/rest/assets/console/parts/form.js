@@ -3,8 +3,8 @@
 import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
 import { Failure } from "./basics.js";
 
-/** A form that runs one `submit(values)` at a time, and shows its error. */
-export function Form({ submit, cancel, label, style = "primary", submitsAtOnce, children }) {
+/** A form that runs one `submit(values)` at a time, and shows its error. With `isBinding`, a running one cannot be cancelled. */
+export function Form({ submit, cancel, label, style = "primary", submitsAtOnce, isBinding, children }) {
   const [{ isBusy, error }, setState] = useState({});
   const form = useRef();
   async function onSubmit(event) {
@@ -29,7 +29,7 @@ export function Form({ submit, cancel, label, style = "primary", submitsAtOnce, 
     ${children}
     <${Failure} error=${error} />
     <div class="actions">
-      ${cancel && html`<button type="button" onClick=${cancel}>Cancel</button>`}
+      ${cancel && html`<button type="button" disabled=${isBinding && isBusy} onClick=${cancel}>Cancel</button>`}
       <button class=${style} aria-disabled=${isBusy}>${isBusy ? "Working…" : label}</button>
     </div>
   </form>`;

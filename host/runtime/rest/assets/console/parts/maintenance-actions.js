@@ -1,18 +1,18 @@
-// How an operator declares and ends the maintenance of a node. `dialog.js` describes the form of an action.
+// The maintenance of a node, and how an operator declares and ends it. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { send } from "../lib/api.js";
+import { Problem, readCondition, request, send } from "../lib/api.js";
 import { nodeName, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
-import { useRole } from "../lib/session.js";
 import { Facts, code } from "./basics.js";
 import { actionButton } from "./dialog.js";
 import { LengthField, readLength } from "./fields.js";
+import { maintenanceNotice } from "./node-state.js";
 
 const period = (window) => `from ${time(window.start_ms)} to ${time(window.end_ms)}`;
 const nodeFacts = (node) => ({ Node: nodeName(node), Key: code(node.node) });
 
-const declare = (node) => ({
+export const declareMaintenance = (node) => ({
   label: "Declare maintenance",
   title: `Declare maintenance for ${nodeName(node)}`,
   needs: "operator",
@@ -22,47 +22,58 @@ const declare = (node) => ({
     <label>Start, in your time zone; leave it empty to start one round from now<input name="start" type="datetime-local" /></label>`,
   async preview(values) {
     const start = values.start ? new Date(values.start).getTime() : undefined;
-    const request = { node: node.node, start_ms: start, duration_ms: readLength(values) };
-    const planned = await send("POST", "v1/maintenance/add", { ...request, reason: "preview", dry_run: true });
+    const body = { node: node.node, start_ms: start, duration_ms: readLength(values) };
+    const planned = await send("POST", "v1/maintenance/add", { ...body, reason: "preview", dry_run: true });
     return {
       effect: html`<${Facts} of=${{ ...nodeFacts(node), From: time(planned.start_ms), To: time(planned.end_ms) }} />
         <p>Meanwhile the node is out of the pool, and the default policies give it no strikes. Its owner cannot end this window.</p>`,
       async apply(reason, key) {
-        const done = await send("POST", "v1/maintenance/add", { ...request, reason }, { key });
+        const done = await send("POST", "v1/maintenance/add", { ...body, reason }, { key });
         return `${nodeName(node)} has maintenance ${period(done)}.`;
       },
     };
   },
 });
 
-/** The API names windows by their times, so these are all of the operators' windows with the same times. */
-function end(node, windows) {
-  const [{ status, start_ms, end_ms }] = windows;
+const isOpen = ({ status }) => status !== "over";
+
+/** A window without its status, which changes with time alone. */
+const termsOf = ({ start_ms, end_ms, reason }) => ({ start_ms, end_ms, reason });
+
+/** The API names windows by their times, so this ends all of the operators' windows with the times of the given one. */
+function end(node, { status, start_ms, end_ms }) {
   const verb = status === "active" ? "End" : "Cancel";
-  const line = (window) => html`<div>${period(window)}: <q>${window.reason}</q></div>`;
+  const isChosen = (window) => window.reason && window.start_ms === start_ms && window.end_ms === end_ms;
+  const lines = (windows) => windows.length > 0 && windows.map((window) => html`<div>${period(window)}: ${window.reason ? html`<q>${window.reason}</q>` : "the owner's"}</div>`);
+  async function readWindows() {
+    const { windows } = await (await request(`v1/nodes/${node.node}/maintenance`)).json();
+    return windows.filter(isOpen).map(termsOf);
+  }
   return {
     label: `${verb} maintenance`,
     title: `${verb} the maintenance of ${nodeName(node)}`,
     needs: "operator",
     async preview() {
-      const request = { node: node.node, start_ms, end_ms };
-      await send("POST", "v1/maintenance/lift", { ...request, reason: "preview", dry_run: true });
+      const condition = await readCondition(`v1/nodes/${node.node}`, readWindows);
+      const [ending, staying] = [condition.shown.filter(isChosen), condition.shown.filter((window) => !isChosen(window))];
+      if (ending.length === 0) throw new Problem({ detail: "This window is over or cancelled already" });
+
+      const remaining = html`<${Facts} of=${{ Stays: lines(staying) }} />`;
       return {
-        effect: html`<${Facts} of=${{ ...nodeFacts(node), [windows.length > 1 ? "Windows" : "Window"]: windows.map(line) }} />
-          <p>Unless another window covers it, the node can get strikes again from the next round on.</p>`,
+        effect: html`<${Facts} of=${{ ...nodeFacts(node), Ends: lines(ending), Stays: lines(staying) }} />
+          <p>Outside of its windows, the node can get strikes again from the next round on.</p>`,
         async apply(reason, key) {
-          await send("POST", "v1/maintenance/lift", { ...request, reason }, { key });
-          return `The maintenance ${windows.map(period).join(" and ")} is over.`;
+          await send("POST", "v1/maintenance/lift", { node: node.node, start_ms, end_ms, reason }, { key, condition });
+          return { text: `The maintenance ${period(ending[0])} is over.`, more: remaining };
         },
       };
     },
   };
 }
 
-/** The second button is for the operators' first windows, which another one can hide in `node.maintenance`. */
-export function MaintenanceButtons({ node }) {
-  const path = useRole("operator") && node.maintenance ? `v1/nodes/${node.node}/maintenance` : null;
-  const all = useResource(path).data?.windows.filter(({ reason }) => reason) ?? [];
-  const first = all.filter(({ start_ms, end_ms }) => start_ms === all[0].start_ms && end_ms === all[0].end_ms);
-  return html`${actionButton(declare(node))}${first.length > 0 && actionButton(end(node, first))}`;
+/** All active and planned windows. Each of the operators' has its own button. */
+export function MaintenanceWindows({ node }) {
+  const all = useResource(node.maintenance ? `v1/nodes/${node.node}/maintenance` : null).data?.windows;
+  const windows = all ?? [node.maintenance].filter(Boolean);
+  return windows.map((window) => maintenanceNotice(window, window.reason && actionButton(end(node, window))));
 }

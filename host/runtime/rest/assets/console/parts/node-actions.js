@@ -1,7 +1,7 @@
 // What an operator can decide about nodes. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { get, send } from "../lib/api.js";
+import { Problem, get, readCondition, send } from "../lib/api.js";
 import { compareTexts, count, exactDuration, nodeName, time } from "../lib/format.js";
 import { status } from "../lib/live.js";
 import { Facts, Notice, badge, code } from "./basics.js";
@@ -9,24 +9,36 @@ import { ExactField, LengthField, PublicityField, readLength, readPublicity } fr
 
 const ANSWER_LENGTH = 1_000;
 
+const readNode = (key) => get(`v1/nodes/${key}`);
+
 /** Shows the key too, because names are not unique. */
-async function describeNode(key, effect, more) {
-  const node = await get(`v1/nodes/${key}`);
-  const facts = { Node: nodeName(node), Key: code(key), Standing: badge(node.standing), Because: node.reason, ...more };
+function describeNode(node, effect, more) {
+  const facts = { Node: nodeName(node), Key: code(node.node), Standing: badge(node.standing), Because: node.reason, ...more };
   return html`<${Facts} of=${facts} /><p>${effect}</p>`;
 }
+
+/** The ban or suspension of a node, as a condition. The estimated time of its end moves with every round. */
+const readExclusion = (key) =>
+  readCondition(`v1/nodes/${key}`, ({ ban, standing }) => [ban?.until_round, ban?.reason, standing === "suspended"]);
+
+const banNotice = (verb, ban) =>
+  ban && !ban.over && html`<${Notice} tone="warn" title="This ${verb} a ban that lasts until about ${time(ban.until_ms)}" quote=${ban.reason} />`;
 
 export const liftBan = (node) => ({
   label: "Lift",
   title: `Lift the ban or suspension of ${nodeName(node)}`,
   needs: "operator",
-  preview: async () => ({
-    effect: await describeNode(node.node, "Only this node is affected. It returns to good standing, with no strikes."),
-    async apply(reason, key) {
-      const { changed } = await send("POST", "v1/bans/lift", { node: node.node, reason }, { key });
-      return changed ? `${nodeName(node)} is in good standing.` : "There was nothing to lift.";
-    },
-  }),
+  async preview() {
+    const condition = await readExclusion(node.node);
+    return {
+      effect: html`${banNotice("ends", condition.data.ban)}
+        ${describeNode(condition.data, "Only this node is affected. It returns to good standing, with no strikes.")}`,
+      async apply(reason, key) {
+        const { changed } = await send("POST", "v1/bans/lift", { node: node.node, reason }, { key, condition });
+        return changed ? `${nodeName(node)} is in good standing.` : "There was nothing to lift.";
+      },
+    };
+  },
 });
 
 export const ban = (node) => ({
@@ -36,18 +48,16 @@ export const ban = (node) => ({
   isHarmful: true,
   fields: html`<${LengthField} label="Length" amount="1" unit="hours" units=${["minutes", "hours", "days", "rounds"]} />`,
   async preview(values) {
-    const { settings } = await get("v1/settings");
+    const [{ settings }, condition] = await Promise.all([get("v1/settings"), readExclusion(node.node)]);
     const roundMs = settings["round.interval_ms"];
     const rounds = Math.ceil(readLength(values, roundMs) / roundMs);
     const planned = await send("POST", "v1/bans", { node: node.node, rounds, reason: "preview", dry_run: true });
     const length = `${exactDuration(rounds * roundMs)} (${count(rounds, "round")})`;
     return {
-      effect: await describeNode(
-        node.node,
-        `This node is neither checked nor paid for ${length}, until about ${time(planned.until_ms)}.`,
-      ),
+      effect: html`${banNotice("replaces", condition.data.ban)}
+        ${describeNode(condition.data, `This node is neither checked nor paid for ${length}, until about ${time(planned.until_ms)}.`)}`,
       async apply(reason, key) {
-        const done = await send("POST", "v1/bans", { node: node.node, rounds, reason }, { key });
+        const done = await send("POST", "v1/bans", { node: node.node, rounds, reason }, { key, condition });
         return `${nodeName(node)} is banned until about ${time(done.until_ms)}, through round ${done.until_round}.`;
       },
     };
@@ -63,7 +73,7 @@ export const expel = (node) => ({
     effect: html`
       <${Notice} tone="bad" title="An expulsion does not end"
         hint=${"Only an admin can take it back, by admitting the key. To exclude the node for a while, ban it instead."} />
-      ${await describeNode(node.node, "The node leaves the network, and its key is refused. Its earned points can still be claimed.")}
+      ${describeNode(await readNode(node.node), "The node leaves the network, and its key is refused. Its earned points can still be claimed.")}
       ${!status.get().data?.closed && !node.list && html`<p>This network is open, so the node can join again with a new key.</p>`}`,
     async apply(reason, key) {
       const { changed } = await send("POST", `v1/keys/${node.node}/expel`, { reason }, { key });
@@ -78,8 +88,8 @@ export const answerObjection = (objection, accept) => ({
   needs: "operator",
   reason: { label: "Your answer, for the owner and the change log", maxLength: ANSWER_LENGTH },
   preview: async () => ({
-    effect: await describeNode(
-      objection.node,
+    effect: describeNode(
+      await readNode(objection.node),
       accept && objection.in_force !== false ? "It returns to good standing." : "Its standing stays.",
       { Objection: html`<q>${objection.reason}</q>`, Made: time(objection.time_ms) },
     ),
@@ -90,6 +100,9 @@ export const answerObjection = (objection, accept) => ({
     },
   }),
 });
+
+const readEndpoint = (key) =>
+  readCondition(`v1/nodes/${key}`, (node) => (node.endpoint_approved ? [node.endpoint, node.server_name] : null));
 
 export const approveEndpoint = (node) => ({
   label: "Approve an endpoint",
@@ -103,7 +116,8 @@ export const approveEndpoint = (node) => ({
     <${PublicityField} what="the endpoint" />`,
   async preview(values) {
     const [endpoint, name] = [values.endpoint.trim(), values.name.trim() || undefined];
-    const now = await get(`v1/nodes/${node.node}`);
+    const condition = await readEndpoint(node.node);
+    const now = condition.data;
     const facts = { Node: nodeName(now), Key: code(now.node), From: code(now.endpoint) ?? "none", To: code(endpoint) };
     return {
       effect: html`<${Facts} of=${{ ...facts, "Server name": code(name) }} />
@@ -113,7 +127,7 @@ export const approveEndpoint = (node) => ({
           "PUT",
           `v1/nodes/${node.node}/endpoint`,
           { endpoint, server_name: name, ...readPublicity(values), reason },
-          { key },
+          { key, condition },
         );
         return `Supers check ${nodeName(node)} at ${done.endpoint}.`;
       },
@@ -127,14 +141,17 @@ export const withdrawEndpoint = (node) => ({
   needs: "admin",
   isHarmful: true,
   async preview() {
-    const { endpoint, service } = await get(`v1/nodes/${node.node}`);
+    const condition = await readEndpoint(node.node);
+    if (!condition.shown) throw new Problem({ detail: "The approval is withdrawn already" });
+
+    const { endpoint, service } = condition.data;
     const next = service
       ? `They check port ${service.port} at the node's own address instead.`
       : "The node declares no service of its own, so its checks will fail.";
     return {
-      effect: await describeNode(node.node, `Supers no longer check ${endpoint}. ${next}`),
+      effect: describeNode(condition.data, `Supers no longer check ${endpoint}. ${next}`),
       async apply(reason, key) {
-        await send("DELETE", `v1/nodes/${node.node}/endpoint`, { reason }, { key });
+        await send("DELETE", `v1/nodes/${node.node}/endpoint`, { reason }, { key, condition });
         return "The approval is withdrawn.";
       },
     };

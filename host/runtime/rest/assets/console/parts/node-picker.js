@@ -13,7 +13,7 @@ function checkSize(keys) {
   if (keys.length <= MAX_KEYS) return keys;
   throw new Problem({
     detail: `A list has at most ${MAX_KEYS} nodes`,
-    hint: "For more, give them one owner key, and enter that.",
+    hint: "For more, give them one owner key, clear the list, and enter that key.",
   });
 }
 
@@ -36,9 +36,14 @@ function pick(text, nodes) {
 async function extend(keys, text) {
   const terms = checkSize(splitList(text));
   if (terms.length === 0) return { keys };
-  const isOwner =
-    terms.length === 1 && isKey(terms[0]) && (await get(`v1/nodes?limit=1&owner=${terms[0]}`)).nodes.length > 0;
-  if (isOwner) return { owner: terms[0] };
+
+  const mayBeOwner = terms.length === 1 && isKey(terms[0]);
+  const owned = mayBeOwner ? (await get(`v1/nodes?limit=${MAX_KEYS + 1}&owner=${terms[0]}`)).nodes.map(({ node }) => node) : [];
+  // An owner key also covers future nodes, but it can stand for the list only if no node is lost.
+  if (owned.length > 0) {
+    return keys.every((key) => owned.includes(key)) ? { owner: terms[0] } : { keys: checkSize([...new Set([...keys, ...owned])]) };
+  }
+
   const { nodes } = await get(`v1/nodes?role=follower&limit=1000&keys=${terms.map(encodeURIComponent)}`);
   return { keys: checkSize([...new Set([...keys, ...terms.map((term) => pick(term, nodes))])]) };
 }

@@ -31,8 +31,8 @@ export function StateStat({ node: { state, state_since_ms: sinceMs }, notes }) {
   return html`<${Stat} label="State" value=${badge(state)} note=${note} />`;
 }
 
-export const maintenanceNotice = (window) =>
+export const maintenanceNotice = (window, button) =>
   window &&
   window.status !== "over" &&
   html`<${Notice} tone="info" quote=${window.reason} hint=${window.reason && "An operator has declared this window."}
-    title="${window.status === "active" ? "In maintenance" : "Maintenance is planned"} from ${time(window.start_ms)} to ${time(window.end_ms)}" />`;
+    title="${window.status === "active" ? "In maintenance" : "Maintenance is planned"} from ${time(window.start_ms)} to ${time(window.end_ms)}">${button}<//>`;

@@ -21,12 +21,10 @@ function roundsOf(node, history) {
 
 const hadTrouble = (node) => node.rounds.some(({ state }) => ["down", "doubtful", "absent"].includes(state));
 
-/** Why a node that is back was not up. `recent` is the answer of `/v1/page/outages`, which can lack the node. */
-function pastCause(node, recent) {
-  const isInStrip = (outage) => outage.node === node.node && outage.until_ms >= node.rounds[0].time_ms;
-  const outages = (recent?.groups ?? []).flatMap((group) => group.outages).filter(isInStrip);
-  const [latest] = outages.sort((a, b) => b.until_ms - a.until_ms);
-  return latest && `For ${duration(latest.duration_ms)}, it ${latest.cause.text}`;
+/** Why a node that is back was not up. The first page's own list of outages is cut short, and can lack the node. */
+function PastCause({ node }) {
+  const latest = useResource(`v1/outages?node=${node.node}&limit=1`, { gapMs: 10_000 }).data?.outages[0];
+  return html`<p class="muted">${latest?.until_ms >= node.rounds[0].time_ms && `For ${duration(latest.duration_ms)}, it ${latest.cause.text}`}</p>`;
 }
 
 function row(node) {
@@ -35,7 +33,7 @@ function row(node) {
   return html`<li key=${node.node}>
     <div>
       <div class="node-title">${nodeLink(node)}${node.group && html`<small>${node.group}</small>`}${badge(node.state)}<small>${when}</small></div>
-      ${node.state_cause ? html`<p>${capitalize(withLocalTimes(node.state_cause))}</p>` : html`<p class="muted">${node.pastCause}</p>`}
+      ${node.state_cause ? html`<p>${capitalize(withLocalTimes(node.state_cause))}</p>` : hadTrouble(node) && html`<${PastCause} node=${node} />`}
     </div>
     <${StripPicture} rounds=${node.rounds} span=${node.span} />
   </li>`;
@@ -60,7 +58,7 @@ function Rows({ verbs: [one, many], nodes, total = nodes.length, filter }) {
 }
 
 /** Sorts the answer of `/v1/page/nodes` into the sections of the page, and adds each node's rounds. */
-function sectionsOf(nodes, history, outages) {
+function sectionsOf(nodes, history) {
   const limit = nodes.others ? Infinity : SHOWN_NODES;
   const span = history?.rounds.length;
   const withRounds = (list) => (list ?? []).slice(0, limit).map((node) => ({ ...node, span, rounds: roundsOf(node, history) }));
@@ -70,7 +68,7 @@ function sectionsOf(nodes, history, outages) {
     notUp: withRounds(nodes.not_up),
     idle: withRounds(nodes.idle),
     // A node stays near the top while its strip shows an outage.
-    returned: others.filter(hadTrouble).map((node) => ({ ...node, pastCause: pastCause(node, outages) })),
+    returned: others.filter(hadTrouble),
     steady: others.filter((node) => !hadTrouble(node)),
   };
 }
@@ -86,11 +84,11 @@ function Key({ nodes, history }) {
 /**
  * Shows the troubled nodes, then the children, then the other nodes of a small network.
  *
- * `nodes` and `outages` are the resources below `/v1/page`. `isUnknown` means that the network has no recent results.
+ * `nodes` is the resource `/v1/page/nodes`. `isUnknown` means that the network has no recent results.
  */
-export function NodeStrips({ nodes, outages, isUnknown, children }) {
+export function NodeStrips({ nodes, isUnknown, children }) {
   const history = useResource("v1/page/rounds");
-  const { notUp, idle, returned, steady } = sectionsOf(nodes.data ?? {}, history.data, outages.data);
+  const { notUp, idle, returned, steady } = sectionsOf(nodes.data ?? {}, history.data);
   const troubled = [...notUp, ...idle, ...returned];
   // Old data cannot show that all is well.
   const isOld = isUnknown || Boolean(nodes.error);

@@ -25,12 +25,13 @@ function causeOf({ state_cause: stateCause, warnings = [] }) {
   return [stateCause, ...further].filter(Boolean).join("; ") || null;
 }
 
-/** A passed check does not explain why a node gets no traffic, so the cause of its state follows. */
-function checkCell({ check, state_cause: stateCause }) {
-  const cause = withLocalTimes(stateCause);
-  if (check?.outcome === "failed") return titled(check.text ?? check.outcome, "problem");
-  if (check?.outcome === "unknown") return titled(cause ?? check.text);
-  return titled([check?.text ?? check?.outcome, cause].filter(Boolean).join("; "));
+/** A passed check does not explain why a node gets no traffic, so the cause of its state follows, with its warnings. */
+function checkCell(node) {
+  const { check, warnings } = node;
+  const join = (...texts) => withLocalTimes(texts.filter(Boolean).join("; "));
+  if (check?.outcome === "failed") return titled(join(check.text ?? check.outcome, causeOf({ warnings })), "problem");
+  if (check?.outcome === "unknown") return titled(join(node.state_cause ?? check.text, causeOf({ warnings })));
+  return titled(join(check?.text ?? check?.outcome, causeOf(node)));
 }
 
 /** From the best state to the worst. A node that has left has no rank, so it comes last in both directions. */
@@ -129,10 +130,21 @@ function useFirstKey(first, rowCount) {
   return last.key;
 }
 
-export function NodeTable({ rows, columns, total, sort, query }) {
+/** Stores the position in the browser's history, and returns to it after Back. Returns the function that stores it. */
+function useScrollMemory(scroller, query, isLoading) {
+  useLayoutEffect(() => void scroller.current.scrollTo(0, 0), [query]);
+  useLayoutEffect(() => {
+    if (!history.state) return;
+    scroller.current.scrollTo(0, history.state.table);
+    scrollTo(0, history.state.page);
+  }, [isLoading]);
+  return () => history.replaceState({ table: scroller.current.scrollTop, page: scrollY }, "");
+}
+
+export function NodeTable({ rows, columns, total, sort, query, isLoading }) {
   const [topRow, setTopRow] = useState(0);
   const scroller = useRef();
-  useLayoutEffect(() => void scroller.current.scrollTo(0, 0), [query]);
+  const rememberScroll = useScrollMemory(scroller, query, isLoading);
   function findTopRow() {
     const rowHeight = parseFloat(getComputedStyle(scroller.current).getPropertyValue("--row-height"));
     setTopRow(Math.floor(scroller.current.scrollTop / rowHeight));
@@ -154,7 +166,7 @@ export function NodeTable({ rows, columns, total, sort, query }) {
       <div role="row" aria-rowindex="1">
         ${columns.map((name) => html`<${Heading} name=${name} sort=${sort} />`)}
       </div>
-      <div role="rowgroup" style=${{ height: heightOf(rows.length) }}>${shown.map(row)}</div>
+      <div role="rowgroup" onClick=${rememberScroll} style=${{ height: heightOf(rows.length) }}>${shown.map(row)}</div>
     </div>`;
 }
 

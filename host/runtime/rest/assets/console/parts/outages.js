@@ -1,7 +1,7 @@
 // Outages: single ones for a node's page and the screen of outages, and groups for the first page.
 
 import { html } from "../vendor/preact.js";
-import { capitalize, count, duration, number, time } from "../lib/format.js";
+import { NONE, capitalize, count, duration, number, time } from "../lib/format.js";
 import { Card, Loaded, badge, empty, nodeLink } from "./basics.js";
 import { Table } from "./table.js";
 
@@ -16,9 +16,13 @@ function length({ duration_ms: ms, until_ms: untilMs, count: times }) {
   return untilMs === null ? html`<strong class="problem">${text} so far</strong>` : text;
 }
 
+/** A phone shows no headings, so two times need a word between them. */
+const untilCell = ({ until_ms: ms }) => (ms == null ? NONE : html`<span class="until">${time(ms)}</span>`);
+
 /** `evidence(outage, text)` returns a link to the explanation of the outage's first round. */
 export const outageColumns = (evidence) => ({
   From: (outage) => evidence(outage, time(outage.from_ms)),
+  Until: untilCell,
   Length: length,
   Cause: (outage) => html`${capitalize(outage.cause.text)}${outage.never_served && " (never up before)"}${presentCause(outage)} ${kindBadge(outage)}`,
 });
@@ -49,7 +53,7 @@ function groupCause(group) {
   return html`${texts.join("; ")} ${kindBadge(group)}`;
 }
 
-const GROUP_COLUMNS = { From: (group) => time(group.from_ms), Nodes: groupNodes, Length: groupLength, Cause: groupCause };
+const GROUP_COLUMNS = { From: (group) => time(group.from_ms), Until: untilCell, Nodes: groupNodes, Length: groupLength, Cause: groupCause };
 
 /** One line for all outages that began together. `recent` is the resource `/v1/page/outages`. */
 export function RecentOutages({ recent, nowMs }) {

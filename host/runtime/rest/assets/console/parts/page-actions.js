@@ -1,7 +1,7 @@
 // How an operator changes the first page. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { Problem, send } from "../lib/api.js";
+import { Problem, readCondition, send } from "../lib/api.js";
 import { Facts } from "./basics.js";
 import { ExactField } from "./fields.js";
 
@@ -27,11 +27,17 @@ export const editPage = (page) => ({
       .map((name) => [name, values[name].replaceAll("\r\n", "\n").trim()])
       .filter(([name, text]) => text !== (page[name] ?? ""));
     if (changes.length === 0) throw new Problem({ detail: "You have changed no field" });
-    const shown = ([name, text]) => [NAMES[name], text ? html`<span class="own-text">${text}</span>` : html`<em>removed</em>`];
+
+    const condition = await readCondition("v1/page", (latest) => changes.map(([name]) => latest[name]));
+    const shown = ([name, text], at) => [
+      NAMES[name],
+      html`${text ? html`<span class="own-text">${text}</span>` : html`<em>removed</em>`}
+        ${condition.shown[at] && html`<p class="muted own-text">before: ${condition.shown[at]}</p>`}`,
+    ];
     return {
       effect: html`<${Facts} of=${Object.fromEntries(changes.map(shown))} />`,
       async apply(reason, key) {
-        await send("PUT", "v1/page", { ...Object.fromEntries(changes), reason }, { key });
+        await send("PUT", "v1/page", { ...Object.fromEntries(changes), reason }, { key, condition });
         return "The page is changed.";
       },
     };

@@ -1,14 +1,14 @@
 // What payouts paid for some nodes.
 
 import { html } from "../vendor/preact.js";
-import { NONE, number, time } from "../lib/format.js";
+import { NONE, dayAndClock, number } from "../lib/format.js";
 import { isOwnOnly, session } from "../lib/session.js";
 import { badge, code } from "./basics.js";
 import { Table } from "./table.js";
 
 const COLUMNS = {
   Payout: ({ payout }) => (isOwnOnly(session.get()) ? payout : html`<a href="#/payouts/${payout}">${payout}</a>`),
-  "Earned until": (row) => time(row.until_ms),
+  "Earned until": (row) => dayAndClock(row.until_ms),
   Nodes: (row) => number(row.nodes),
   Points: (row) => number(row.points),
   Amount: (row) => (row.returned ? badge("returned") : (row.amount ?? NONE)),

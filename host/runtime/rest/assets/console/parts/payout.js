@@ -1,11 +1,12 @@
 // What the screens of payouts share, and the actions that close and return one.
 
-import { html } from "../vendor/preact.js";
+import { html, useState } from "../vendor/preact.js";
 import { Problem, send } from "../lib/api.js";
 import { count, nodeName, number, time } from "../lib/format.js";
+import { status } from "../lib/live.js";
 import { ZONES } from "../lib/periods.js";
 import { Facts, Notice, code, withCode } from "./basics.js";
-import { ExactField } from "./fields.js";
+import { ExactField, NumberField } from "./fields.js";
 import { Table } from "./table.js";
 
 const GROUPS = {
@@ -75,6 +76,13 @@ function readTerms({ name, after, until, tz, price, basis, decimals, minimum }) 
   };
 }
 
+/** Without a cut-off, each round until the confirmation would change the amounts of the preview. */
+function CutOffField() {
+  const [settledMs] = useState(status.get().data?.settled_ms);
+  return html`<${ExactField} label="Pay through a month (2027-01), through a day (2027-01-31), or up to a time; empty for all" name="until"
+    defaultValue=${settledMs ? `${new Date(settledMs).toISOString().slice(0, 19)}Z` : ""} />`;
+}
+
 export const closePayout = {
   label: "Close a payout",
   title: "Close a payout",
@@ -84,7 +92,7 @@ export const closePayout = {
     <${ExactField} label="Name, such as 2027-01" name="name" required />
     <${ExactField} label='The last payout in your own books, or "none"' name="after" required />
     <div class="field-row">
-      <${ExactField} label="Last month or day to pay; empty for all" name="until" placeholder="YYYY-MM" />
+      <${CutOffField} />
       <select name="tz" aria-label="Time zone">${ZONES.map((zone) => html`<option defaultSelected=${zone === "UTC"}>${zone}</option>`)}</select>
     </div>
     <div class="field-row">
@@ -93,8 +101,8 @@ export const closePayout = {
         <option value="rate">per point</option><option value="budget">for all points (a budget)</option>
       </select>
     </div>
-    <label>Decimals of the currency, which a price needs, such as 2 for euros or 18 for ether<input name="decimals" type="number" min="0" max="30" /></label>
-    <label>Minimum: the nodes of an address with fewer points keep them<input name="minimum" type="number" min="1" defaultValue="1" required /></label>`,
+    <${NumberField} label="Decimals of the currency, which a price needs, such as 2 for euros or 18 for ether" name="decimals" max=${30} />
+    <${NumberField} label="Minimum: the nodes of an address with fewer points keep them" name="minimum" min=${1} defaultValue="1" required />`,
   async preview(values) {
     const body = readTerms(values);
     const { payout, preview } = await send("POST", "v1/payouts", { ...body, dry_run: true });

@@ -1,7 +1,7 @@
 // What an operator can do with policies. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { Problem, get, getTagged, request, send } from "../lib/api.js";
+import { Problem, get, readCondition, request, send } from "../lib/api.js";
 import { count, nodeName, policyName } from "../lib/format.js";
 import { useOnce } from "../lib/resource.js";
 import { approveCommand, isApproved } from "./approvals.js";
@@ -16,8 +16,6 @@ import { Table } from "./table.js";
 const MAX_COMPONENT_BYTES = 32 << 20;
 /** Longer than the node waits for its compiler. */
 const COMPILE_TIMEOUT_MS = 1_260_000;
-/** A repeat fails only if the tag changes again between a read and the next request. */
-const SWITCH_ATTEMPTS = 10;
 const NO_CHANGE = "Its component and its values are those of the active policy.";
 const EMPTY_SLOT = {
   active: null,
@@ -93,38 +91,13 @@ function Switch({ slot, policy }) {
     ${decidesRounds(slot) ? html`<${DryRun} slot=${slot} policy=${policy} />` : SIGNING_DRY_RUN}`;
 }
 
-/** The policies of a slot on which the effect of an activation or a rollback depends. */
-function digestsOf(policies, slot) {
-  const { active, previous, scheduled } = slotOf(policies, slot);
-  return [active, previous, scheduled].map((part) => part?.digest).join();
-}
-
-/**
- * Sends an activation or a rollback, which fails if the slot has other policies than in the read `previewed`.
- * The tag alone is too strict: any round can change it, for example with a fault of the policy that is to be rolled
- * back. So the request is repeated with the current tag while the slot has the same policies.
- */
-async function sendSwitch(slot, verb, body, { key, previewed }) {
-  let { tag } = previewed;
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await send("POST", `v1/policies/${slot}/${verb}`, body, { key, tag });
-    } catch (error) {
-      if (error.code !== "changed" || attempt === SWITCH_ATTEMPTS) throw error;
-      const latest = await getTagged("v1/policies");
-      if (digestsOf(latest.data, slot) !== digestsOf(previewed.data, slot)) throw error;
-      tag = latest.tag;
-    }
-  }
-}
-
-function checkJson(config) {
-  try {
-    JSON.parse(config);
-    return config;
-  } catch (error) {
-    throw new Problem({ detail: "The config is not JSON", hint: error.message });
-  }
+/** The slots, with the policies of one that a change can end or replace as the condition. */
+async function readSlot(slot) {
+  const condition = await readCondition("v1/policies", (policies) => {
+    const { active, previous, scheduled, shadow } = slotOf(policies, slot);
+    return [active, previous, scheduled, shadow].map((part) => part?.digest);
+  });
+  return { view: slotOf(condition.data, slot), condition };
 }
 
 /** The sentence about the memory and the strikes that a policy gets, after a space; empty if there is nothing to say. */
@@ -147,13 +120,14 @@ export const stage = (slot, active) => ({
       });
     }
     // The super might have another active policy by the confirmation, so the component is sent along.
-    const config = checkJson(text.trim() || "{}");
+    const config = text.trim() || "{}";
     const component = file ?? (source === ACTIVE ? await download(active) : source);
     const candidate = await (decidesRounds(slot) ? dryRun : describe)(slot, component, config, isDeclaredPublic);
     const changes = html`<${ChangedValues} diff=${candidate.diff} none=${NO_CHANGE} />
       ${decidesRounds(slot) ? dryRunReport(candidate) : SIGNING_DRY_RUN}`;
     return {
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
+        ${candidate.removes && html`<p>The slot is full, so this removes its oldest candidate, ${policyName(candidate.removes)}.</p>`}
         ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
         ${warningsOf(candidate.verdict, candidate.handover.warnings).map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config, isDeclaredPublic) : changes}
@@ -184,8 +158,7 @@ export const activate = (slot, candidate) => ({
   title: `Activate ${policyName(candidate)}`,
   needs: "admin",
   async preview() {
-    const previewed = await getTagged("v1/policies");
-    const view = slotOf(previewed.data, slot);
+    const { view, condition } = await readSlot(slot);
     const stored = [...view.staged, view.shadow, view.previous, view.scheduled?.policy, view.active];
     const policy = stored.find((one) => one?.digest === candidate.digest);
     if (!policy) throw new Problem({ detail: `${policyName(candidate)} is no longer staged`, hint: "Stage it again." });
@@ -196,7 +169,7 @@ export const activate = (slot, candidate) => ({
         ${question(warnings)}
         <${Switch} slot=${slot} policy=${policy} />`,
       async apply(reason, key) {
-        const from = await sendSwitch(slot, "activate", { digest: policy.digest, reason }, { key, previewed });
+        const from = await send("POST", `v1/policies/${slot}/activate`, { digest: policy.digest, reason }, { key, condition });
         return confirmChanges(
           `${policyName(policy)} decides from round ${from.round}.${describeHandover(policy)}`,
           policy.diff,
@@ -212,8 +185,7 @@ export const rollBack = (slot) => ({
   needs: "admin",
   isHarmful: true,
   async preview() {
-    const previewed = await getTagged("v1/policies");
-    const view = slotOf(previewed.data, slot);
+    const { view, condition } = await readSlot(slot);
     const { active, scheduled } = view;
     const previous = view.rolled_back || scheduled?.cancellable ? null : view.previous;
     if (!scheduled && !previous) {
@@ -237,7 +209,7 @@ export const rollBack = (slot) => ({
             ${question(warnings)}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
-        const from = await sendSwitch(slot, "rollback", { reason }, { key, previewed });
+        const from = await send("POST", `v1/policies/${slot}/rollback`, { reason }, { key, condition });
         return confirmChanges(
           previous && !from.cancelled
             ? `The rollback applies from round ${from.round}.${describeRollback(previous)}`
@@ -254,19 +226,18 @@ export const shadow = (slot, policy) => ({
   label: policy ? "Run as shadow" : "End shadow",
   title: policy ? `Run ${policyName(policy)} as a shadow` : `End the shadow of the ${slot} policy`,
   needs: "admin",
-  preview: () => ({
-    effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>
-      ${policy && html`<${ChangedValues} diff=${policy.diff} />`}`,
-    async apply(reason, key) {
-      const from = await send(
-        "POST",
-        `v1/policies/${slot}/shadow`,
-        { digest: policy?.digest ?? null, reason },
-        { key },
-      );
-      return policy ? `The shadow runs from round ${from.round}.` : "The shadow has ended.";
-    },
-  }),
+  async preview() {
+    const { view, condition } = await readSlot(slot);
+    return {
+      effect: html`<p>No node is affected: a shadow decides beside the active policy, without effect.</p>
+        ${view.shadow && view.shadow.digest !== policy?.digest && html`<p>This ends the shadow of ${policyName(view.shadow)}.</p>`}
+        ${policy && html`<${ChangedValues} diff=${policy.diff} />`}`,
+      async apply(reason, key) {
+        const from = await send("POST", `v1/policies/${slot}/shadow`, { digest: policy?.digest ?? null, reason }, { key, condition });
+        return policy ? `The shadow runs from round ${from.round}.` : "The shadow has ended.";
+      },
+    };
+  },
 });
 
 export const acceptMoves = (slot) => ({
@@ -275,7 +246,7 @@ export const acceptMoves = (slot) => ({
   needs: "admin",
   isHarmful: true,
   async preview() {
-    const [{ held }, status] = await Promise.all([get("v1/followers/summary"), get("v1/status")]);
+    const [{ held }, status, { condition }] = await Promise.all([get("v1/followers/summary"), get("v1/status"), readSlot(slot)]);
     const round = await get(`v1/rounds/${status.trusted_round}`);
     return {
       effect: html`<p>The policy suspends or bans up to ${count(Math.max(round.held, held.length), "node")}, if it decides as before.
@@ -283,7 +254,7 @@ export const acceptMoves = (slot) => ({
         <${Table} rows=${held} columns=${{ Node: nodeName, Strikes: (node) => node.strikes }} />
         ${round.held > held.length && html`<p>And ${count(round.held - held.length, "other")}.</p>`}`,
       async apply(reason, key) {
-        await send("POST", `v1/policies/${slot}/accept`, { reason }, { key });
+        await send("POST", `v1/policies/${slot}/accept`, { reason }, { key, condition });
         return "The held moves take effect with the next round.";
       },
     };

@@ -4,7 +4,7 @@ import { html, useState } from "../vendor/preact.js";
 import { NONE, capitalize } from "../lib/format.js";
 import { useOnce } from "../lib/resource.js";
 import { Loaded, Notice, withCode } from "./basics.js";
-import { PublicityField } from "./fields.js";
+import { CheckedInput, NumberInput, PublicityField } from "./fields.js";
 import { Table } from "./table.js";
 
 const show = (value) => (value == null ? NONE : JSON.stringify(value));
@@ -85,6 +85,21 @@ function read(text, type) {
   }
 }
 
+/** The browser's message has the line and the column. */
+function checkJson(text) {
+  try {
+    if (text.trim()) JSON.parse(text);
+    return "";
+  } catch (error) {
+    return `This is not JSON: ${error.message}`;
+  }
+}
+
+const checkConfig = (text) => checkJson(text) || (/^\s*(\{|$)/.test(text) ? "" : 'A config is an object, such as {"key": 1}.');
+
+/** Some keys take a text as well as a list, so only a text that begins like JSON must be JSON. */
+const checkValue = (text, type) => (type !== "string" && /^\s*[[{]/.test(text) ? checkJson(text) : "");
+
 /** A list of tables, such as rules, with a line for each table. */
 const isTables = (value) => Array.isArray(value) && value.some((entry) => typeof entry === "object");
 const writeTables = (tables) => `[\n${tables.map((table) => `  ${JSON.stringify(table)}`).join(",\n")}\n]`;
@@ -93,7 +108,7 @@ function TablesField({ about, value, onChange }) {
   return html`<label>
     <span class="mono">${about.key}</span>
     <small class="muted">${withCode(capitalize(about.meaning))}. For example: <code>${write(about.example)}</code></small>
-    <textarea name=${`config.${about.key}`} rows="6" spellcheck=${false} defaultValue=${writeTables(value ?? about.default)}
+    <${CheckedInput} tag="textarea" check=${checkJson} name=${`config.${about.key}`} rows="6" spellcheck=${false} defaultValue=${writeTables(value ?? about.default)}
       onInput=${({ target }) => onChange(read(target.value.trim(), "object"))} />
   </label>`;
 }
@@ -101,14 +116,18 @@ function TablesField({ about, value, onChange }) {
 function KeyField({ about, value, isActive, onChange }) {
   const { key, readable, meaning, example } = about;
   const [name, type] = [`config.${key}`, typeof (about.default ?? example)];
+  const [Input, rules] =
+    type === "number"
+      ? [NumberInput, { allowsFractions: true, min: Number.MIN_SAFE_INTEGER }]
+      : [CheckedInput, { check: (text) => checkValue(text, type) }];
   const input =
     type === "boolean"
       ? html`<select name=${name} onChange=${({ target }) => onChange(target.value === "true")}>
         ${[true, false].map((is) => html`<option defaultSelected=${is === (value ?? about.default)}>${String(is)}</option>`)}
       </select>`
-      : html`<input name=${name} type=${type === "number" ? "number" : "text"} defaultValue=${value == null ? "" : write(value)}
+      : html`<${Input} ...${rules} name=${name} defaultValue=${value == null ? "" : write(value)}
         placeholder=${example === undefined ? write(about.default) : `e.g. ${write(example)}`}
-        autocapitalize="off" autocomplete="off" spellcheck=${false} onInput=${({ target }) => onChange(read(target.value, type))} />`;
+        autocapitalize="off" spellcheck=${false} onInput=${({ target }) => onChange(read(target.value, type))} />`;
   const now = isActive && type === "number" && about.default !== null;
   return html`<label class="config-key">
     <span>
@@ -130,15 +149,17 @@ function ConfigEditor({ name, about: { summary, keys }, isActive, text, setText 
   const intro = summary && html`<p>${summary}</p>`;
   if (wantsJson || !summary) {
     return html`${intro}
-      <label>Config, as JSON<textarea rows="6" spellcheck=${false} value=${text} onInput=${({ target }) => setText(target.value)} /></label>
+      <label>Config, as JSON<${CheckedInput} tag="textarea" check=${checkConfig} rows="6" spellcheck=${false} value=${text} onInput=${({ target }) => setText(target.value)} /></label>
       ${summary && html`<details><summary>What the keys mean</summary><${ConfigKeys} keys=${keys} /></details>`}`;
   }
   const field = (about) => html`<${isTables(about.default) ? TablesField : KeyField} key=${about.key} about=${about} value=${config[about.key]} isActive=${isActive}
     onChange=${(value) => setText((text) => format({ ...JSON.parse(text), [about.key]: value }))} />`;
+  // The JSON cannot show a field that is not valid.
+  const showJson = ({ target }) => setWantsJson(target.form.reportValidity());
   const rare = keys.filter(({ key }) => RARE_KEYS[name]?.includes(key) && !(key in config));
   return html`${intro}${keys.filter((key) => !rare.includes(key)).map(field)}
     ${rare.length > 0 && html`<details><summary>More keys</summary><div class="stack">${rare.map(field)}</div></details>`}
-    <button type="button" class="link" onClick=${() => setWantsJson(true)}>Edit as JSON</button>`;
+    <button type="button" class="link" onClick=${showJson}>Edit as JSON</button>`;
 }
 
 function SourceFields({ source, active, describe }) {
@@ -173,12 +194,21 @@ export function PolicyFields({ slot, active, describe }) {
     [FILE, "Your own .wasm file"],
   ];
   const [source, setSource] = useState(sources[0][0]);
+  // The fields of a component stay while another one is chosen, and so keep what was typed. A disabled set is not sent.
+  const [seen, setSeen] = useState([source]);
+  function choose({ target }) {
+    setSource(target.value);
+    setSeen([...new Set([...seen, target.value])]);
+  }
+  const fields = (name) => html`<fieldset key=${name} class="stack" hidden=${name !== source} disabled=${name !== source}>
+    <${SourceFields} source=${name} active=${active} describe=${describe} />
+  </fieldset>`;
   return html`<label>
       Component
-      <select name="source" value=${source} onChange=${({ target }) => setSource(target.value)}>
+      <select name="source" value=${source} onChange=${choose}>
         ${sources.map(([value, text]) => html`<option value=${value}>${text}</option>`)}
       </select>
     </label>
-    <${SourceFields} key=${source} source=${source} active=${active} describe=${describe} />
+    ${seen.map(fields)}
     ${slot === "check" && html`<${PublicityField} what="the request" />`}`;
 }

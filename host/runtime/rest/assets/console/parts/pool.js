@@ -31,14 +31,14 @@ export function PoolNotice({ pool: { state, old } }) {
 }
 
 /** The pool cannot select by the table's other filters, so the text says what the files have. */
-export function PoolFiles({ query, hasAllFormats }) {
+export function PoolFiles({ query, isOld, hasAllFormats }) {
   const label = /=./.test(query.label) && query.label;
   const selection = Object.entries({ label, list: query.list, class: query.class }).filter(([, value]) => value);
   const link = ({ format, title, name }) =>
     html`<${Download} path="v1/pool?${new URLSearchParams([["format", format], ...selection])}" name=${name} opens>${title}<//>`;
   const limits = [label && ` with ${label}`, query.list && ` on the list ${query.list}`, query.class && ` of class ${query.class}`];
   return html`<div class="inline-list">
-    <div>${link({ format: "urls", title: "Mirror list", name: "mirrors.txt" })}: the URLs of the working nodes${limits}</div>
+    <div>${link({ format: "urls", title: "Mirror list", name: "mirrors.txt" })}: the URLs of the ${isOld ? "nodes of the old pool" : "working nodes"}${limits}</div>
     ${hasAllFormats && OTHER_FORMATS.map(link)}
   </div>`;
 }

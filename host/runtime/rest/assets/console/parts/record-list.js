@@ -17,6 +17,10 @@ export const RecordList = ({ moreColumns }) => html`
   <${History} path="v1/records" field="records" columns=${{ ...COLUMNS, ...moreColumns }}
     none=${"This node has no records. Submit one with `pingward record submit FILE`."} />`;
 
+/** The whole key of each signer, as `pingward verify` prints it. `directory` has the names of the present validators. */
+export const signerList = (signatures, directory) =>
+  signatures.map(({ validator }) => html`<p>${code(validator)} ${directory?.validators.set?.find(({ node }) => node === validator)?.name}</p>`);
+
 export const storedStat = (status) =>
   html`<${Stat} label="Records stored" value=${number(status.records_kept)} note=${bytes(status.records_bytes)} />`;
 

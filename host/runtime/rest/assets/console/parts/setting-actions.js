@@ -1,10 +1,11 @@
 // How an admin changes settings. `dialog.js` describes the form of an action.
 
 import { html } from "../vendor/preact.js";
-import { getTagged, send } from "../lib/api.js";
+import { readCondition, send } from "../lib/api.js";
 import { capitalize, duration, number, withLocalTimes } from "../lib/format.js";
 import { Notice, withCode } from "./basics.js";
 import { ChangedValues, confirmChanges } from "./changed-values.js";
+import { NumberInput } from "./fields.js";
 
 export const showValue = (value) => (typeof value === "number" ? number(value) : String(value) || "none");
 
@@ -20,13 +21,20 @@ function inputFor({ min, max, default: initial, words = [] }, value) {
   }
   return html`<label>
     New value, from ${number(min)} to ${number(max)}; the default is ${number(initial)}
-    <input name="text" type="number" min=${Math.min(min, initial)} max=${max} defaultValue=${value} required />
+    <${NumberInput} name="text" min=${Math.min(min, initial)} max=${max} defaultValue=${value} required />
   </label>`;
 }
 
+const inUseNotices = (values = []) => values.map(({ text }) => html`<${Notice} tone="warn" title=${text} />`);
+
 async function previewSettings(settings) {
-  const { tag } = await getTagged("v1/settings");
-  const { diff, warnings, note } = await send("POST", "v1/settings/preview", { settings });
+  // The warnings depend on other settings too. It is no change if a scheduled value becomes active.
+  const condition = await readCondition("v1/settings", ({ settings, next, next_versions: versions }) => ({
+    ...settings,
+    ...next?.settings,
+    ...(versions && { "cluster.accept_versions": versions.accept_versions }),
+  }));
+  const { diff, warnings, note, in_use: inUse } = await send("POST", "v1/settings/preview", { settings });
   const warning = ({ text }) => html`<${Notice} tone="warn" title=${withCode(capitalize(withLocalTimes(text)))} />`;
   const allClear = note
     ? html`<${Notice} tone="good" title=${note} />`
@@ -34,10 +42,11 @@ async function previewSettings(settings) {
   return {
     isHarmful: warnings.length > 0,
     effect: html`<${ChangedValues} diff=${diff} none="The setting already has this value." isBrief />
+      ${inUseNotices(inUse)}
       ${warnings.length > 0 ? warnings.map(warning) : allClear}`,
     async apply(reason, key) {
-      const done = await send("PUT", "v1/settings", { settings, reason }, { key, tag });
-      return confirmChanges(`The change applies from round ${done.round}, in about ${duration(done.applies_in_ms)}.`, diff);
+      const done = await send("PUT", "v1/settings", { settings, reason }, { key, condition });
+      return confirmChanges(`The change applies from round ${done.round}, in about ${duration(done.applies_in_ms)}.`, diff, inUseNotices(done.in_use));
     },
   };
 }

@@ -37,6 +37,6 @@ export default function Activity({ status, query }) {
     <${Figures} status=${status} summary=${summary.data} />
     <${Card} title="Nodes per round" actions=${[legend, period]}>${chart(PRESENCE, 200)}<//>
     ${hasPoints && html`<${Card} title="Points earned per round">${chart([meanLine("Points", "good", "issued")], 150)}<//>`}
-    <${Card} title="Bans"><${Bans} status=${status} /><//>
+    <${Bans} status=${status} query=${query} />
   <//>`;
 }

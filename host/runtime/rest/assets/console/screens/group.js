@@ -12,6 +12,7 @@ import { Table } from "../parts/table.js";
 const GROUP_ALERTS = [
   "forged_command",
   "super_silent",
+  "super_behind",
   "no_majority",
   "no_rounds",
   "state_diverged",
@@ -19,7 +20,8 @@ const GROUP_ALERTS = [
   "time_jumped",
 ];
 const OPERATOR_COLUMNS = {
-  Lag: (row) => (row.lag == null ? NONE : count(row.lag, "entry", "entries")),
+  // A new leader counts its whole log for a super that has not answered it yet.
+  Lag: (row) => (row.lag == null || row.reachable === false ? NONE : count(row.lag, "entry", "entries")),
   Address: (row) => code(row.address),
 };
 

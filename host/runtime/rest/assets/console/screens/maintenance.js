@@ -15,6 +15,8 @@ const COLUMNS = {
   By: ({ reason }) => (reason ? html`An operator: <q>${reason}</q>` : "The owner"),
 };
 
+const windowsOf = ({ others = [], ...next }) => [next, ...others.map((window) => ({ ...next, ...window }))];
+
 export default function Maintenance() {
   const page = usePage("v1/maintenance?sort=start", "windows", { gapMs: 5_000 });
   const total = page.data?.total;
@@ -25,9 +27,9 @@ export default function Maintenance() {
     "End early": code("pingward maintenance end --config node.toml"),
   };
   const none = total ? "This page has no entries." : "No maintenance is declared.";
-  return html`<${Page} title="Maintenance" about="The current or next break of each node, as its owner or an operator has declared it.">
+  return html`<${Page} title="Maintenance" about="The current and planned breaks of each node, as its owner or an operator has declared them.">
     <${Card} title=${total ? `${count(total, "node")} with maintenance` : "Declared maintenance"}>
-      <${Loaded} from=${page}>${() => html`<${Table} rows=${page.rows} columns=${COLUMNS} rowKey=${({ node }) => node} none=${none} />`}<//>
+      <${Loaded} from=${page}>${() => html`<${Table} rows=${page.rows.flatMap(windowsOf)} columns=${COLUMNS} none=${none} />`}<//>
       ${page.pager}
     <//>
     <${Card} title="For owners"><${Facts} of=${facts} /><//>

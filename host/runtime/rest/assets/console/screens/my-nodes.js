@@ -1,10 +1,10 @@
 // Several nodes together: how they are doing, and what they earned.
 
-import { html, useLayoutEffect, useState } from "../vendor/preact.js";
+import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
 import { NONE, count, nodeName, number, percent, signed } from "../lib/format.js";
 import { decodeSelection, encodeSelection, myNodes } from "../lib/my-nodes.js";
 import { MAX_KEYS, readPages } from "../lib/node-list.js";
-import { PERIODS, ZONES, readPeriod } from "../lib/periods.js";
+import { OTHER_DATES, PERIODS, ZONES, readPeriod } from "../lib/periods.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
 import { hasLeft, notableStanding } from "../lib/states.js";
@@ -143,16 +143,18 @@ function Report({ earnings, selection, period, path, onRemove }) {
 }
 
 function PeriodFields({ period: { period, by, tz, from, to } }) {
-  const periods = [...Object.entries(PERIODS).map(([name, { title }]) => [name, title]), ["", "Other dates"]];
-  const choose = (name) => setQuery(name ? { period: name, by: "", from: "", to: "" } : { period: "", by, from, to });
+  const periods = [...Object.entries(PERIODS).map(([name, { title }]) => [name, title]), [OTHER_DATES, "Other dates"]];
+  const choose = (name) => setQuery(name === OTHER_DATES ? { period: name } : { period: name, by: "", from: "", to: "" });
+  // Another zone can have another today.
+  const chooseZone = (tz) => setQuery(period === OTHER_DATES ? { tz } : { tz, from: "", to: "" });
   const day = (label, name, value) => html`<input type="date" aria-label=${label} value=${value}
     onChange=${({ target }) => target.value >= "2000" && setQuery({ [name]: target.value })} />`;
   return html`
     <${Select} label="Period" value=${period} options=${periods} onChange=${choose} />
-    ${!period && [day("First day", "from", from), day("Last day", "to", to)]}
+    ${period === OTHER_DATES && [day("First day", "from", from), day("Last day", "to", to)]}
     <${Select} label="Sums" value=${by} options=${BY} onChange=${(by) => setQuery({ by })} />
     <${Select} label="Time zone" value=${tz} options=${[...new Set([...ZONES, tz])].map((zone) => [zone, zone])}
-      onChange=${(tz) => setQuery({ tz })} />`;
+      onChange=${chooseZone} />`;
 }
 
 export default function MyNodes({ query }) {
@@ -161,12 +163,19 @@ export default function MyNodes({ query }) {
   const selected = encodeSelection(selection);
   const period = readPeriod(query);
   const { by, tz, from, to } = period;
-  // The address has the nodes and the zone, so that others who open it see the same sums.
+  // The address has the nodes, the zone and the dates, so that others who open it see the same sums, also later.
   useLayoutEffect(() => {
-    if (selected) setQuery({ keys: selection.owner ? "" : selection.keys.join(), owner: selection.owner, tz });
-  }, [selected, query.keys, query.owner, query.tz]);
+    if (selected) setQuery({ keys: selection.owner ? "" : selection.keys.join(), owner: selection.owner, tz, from, to });
+  }, [selected, query.keys, query.owner, query.tz, query.from, query.to]);
+  // A tab that shows the remembered list follows the changes that other tabs make.
+  const lastSaved = useRef(saved);
+  useLayoutEffect(() => {
+    if (selected === lastSaved.current && selected !== saved) showInAddress(decodeSelection(saved));
+    lastSaved.current = saved;
+  }, [saved]);
+  const isReversed = from > to;
   const path = `v1/earnings?${selected}&${new URLSearchParams({ by, tz, from, to })}`;
-  const earnings = useResource(selected ? path : null, { gapMs: 10_000 });
+  const earnings = useResource(selected && !isReversed ? path : null, { gapMs: 10_000 });
   // A link from somebody else must not replace the user's own list.
   const isOwn = !saved || saved === selected;
   function select(next) {
@@ -191,11 +200,13 @@ export default function MyNodes({ query }) {
       selected &&
       saved !== selected &&
       html`<${Notice} tone="info" title=${saved ? "This is not the list that this browser remembers" : "This browser does not remember this list"}>
-      ${saved && html`<a href="#/my-nodes">Show my list</a>`}<button onClick=${() => myNodes.set(selected)}>Remember this list</button>
+      ${saved && html`<a href="#/my-nodes">Show my list</a>`}<button onClick=${() => myNodes.set(selected)}>${saved ? "Replace my list with this one" : "Remember this list"}</button>
     <//>`
     }
+    ${selected && isReversed && html`<${Notice} tone="warn" title="The period ends before it begins" />`}
     ${
       selected &&
+      !isReversed &&
       html`<${Loaded} key="report" from=${earnings}>
       ${(data) => html`<${Report} earnings=${data} selection=${selection} period=${period} path=${path} onRemove=${!selection.owner && remove} />`}
     <//>`

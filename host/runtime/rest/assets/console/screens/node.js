@@ -2,7 +2,7 @@
 
 import { html, useEffect } from "../vendor/preact.js";
 import { get } from "../lib/api.js";
-import { capitalize, count, nodeName, number, percent, short, time } from "../lib/format.js";
+import { capitalize, count, nodeName, number, percent, short, time, withLocalTimes } from "../lib/format.js";
 import { labelValues } from "../lib/labels.js";
 import { addToMyNodes, canAddToMyNodes, isInMyNodes, myNodes } from "../lib/my-nodes.js";
 import { useResource } from "../lib/resource.js";
@@ -14,11 +14,11 @@ import { checkNotice } from "../parts/checks.js";
 import { NodeDays, nodeDays, useDays } from "../parts/days.js";
 import { actionButton } from "../parts/dialog.js";
 import { Advice, explainButton, useExplanation } from "../parts/explanation.js";
-import { MaintenanceButtons } from "../parts/maintenance-actions.js";
+import { MaintenanceWindows, declareMaintenance } from "../parts/maintenance-actions.js";
 import { ban, expel, liftBan } from "../parts/node-actions.js";
 import { Details, Folds, hasAccount } from "../parts/node-folds.js";
 import { LatestRounds, useRounds } from "../parts/node-rounds.js";
-import { StateStat, maintenanceNotice, returnHint, standingReason, stateTitle } from "../parts/node-state.js";
+import { StateStat, returnHint, standingReason, stateTitle } from "../parts/node-state.js";
 import { LatestOutages } from "../parts/outages.js";
 import { Readings } from "../parts/readings.js";
 import { ResponseTimes } from "../parts/response-times.js";
@@ -64,9 +64,13 @@ function Notices({ node }) {
     if (standing !== "good") return html`<${Notice} tone=${toneOf(standing)} title=${capitalize(standing)} ...${details} />`;
     return null;
   }
-  const warnings = node.warnings.map(({ text }) => html`<${Notice} tone="warn" title=${capitalize(text)} />`);
+  // A detail of the cause gets no banner of its own, so that the cure stays near the top.
+  const warnings = node.warnings.map(({ text, detail }) => {
+    const sentence = capitalize(withLocalTimes(text));
+    return detail && state !== "up" ? html`<p>${sentence}.</p>` : html`<${Notice} tone="warn" title=${sentence} />`;
+  });
   const namesFailure = node.warnings.some(({ cause }) => cause === "last_failure");
-  return html`${mainNotice()}${warnings}${!namesFailure && checkNotice(node, "Its service")}${maintenanceNotice(node.maintenance)}`;
+  return html`${mainNotice()}${warnings}${!namesFailure && checkNotice(node, "Its service")}`;
 }
 
 function standingNotes(node) {
@@ -114,6 +118,7 @@ function Member({ node, round, status }) {
     <${LatestRounds} rounds=${rounds} selected=${round} />
     <${Notices} node=${node} />
     ${needsAction && adviceCard}
+    ${!hasLeft(node) && html`<${MaintenanceWindows} node=${node} />`}
     <div class="stats">
       <${StateStat} node=${node} notes=${standingNotes(node)} />
       <${Uptime} days=${days.data} />
@@ -154,7 +159,7 @@ function NoNode({ item, resource }) {
   const candidates = resource.error?.candidates;
   const link = (key) => html`<p><a class="mono" href="#/nodes/${key}">${key}</a></p>`;
   const problem =
-    resource.error?.code === "unknown_node" && !/^[0-9a-f]{64}$/i.test(item)
+    ["unknown_node", "bad_path"].includes(resource.error?.code) && !/^[0-9a-f]{64}$/i.test(item)
       ? html`<${Notice} tone="warn" title="No node has the name or the key ${item}" />`
       : html`<${Loaded} from=${resource} />`;
   return html`<${Page} title="Node">
@@ -175,7 +180,7 @@ function MyNodesButton({ node }) {
 
 export default function Node({ status, item, query }) {
   // A name is looked up once: another node can take it at any time.
-  const resource = useResource(item, { load: (_, known) => get(`v1/nodes/${known?.node ?? item}`), gapMs: 500 });
+  const resource = useResource(item, { load: (_, known) => get(`v1/nodes/${known?.node ?? item.toLowerCase()}`), gapMs: 500 });
   const node = resource.data;
   if (useSuccessor(node?.node ?? item, query, resource.error)) return null;
   if (!node) return html`<${NoNode} item=${item} resource=${resource} />`;
@@ -183,7 +188,7 @@ export default function Node({ status, item, query }) {
   const actions = isMember && [
     html`<${MyNodesButton} key="mine" node=${node} />`,
     !hasLeft(node) && ["banned", "suspended"].includes(node.standing) && actionButton(liftBan(node), "primary"),
-    !hasLeft(node) && html`<${MaintenanceButtons} key="maintenance" node=${node} />`,
+    !hasLeft(node) && actionButton(declareMaintenance(node)),
     !hasLeft(node) && standingOf(node) !== "banned" && actionButton(ban(node)),
     actionButton(node.expelled ? readmit(node.node) : expel(node)),
   ];

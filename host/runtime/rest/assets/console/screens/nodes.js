@@ -34,9 +34,10 @@ function filterNodes(nodes, { q = "", state, standing, list, label, class: wante
   const classes = new Map(wantedClass ? pool?.entries.map((entry) => [entry.node, String(entry.class)]) : []);
   const terms = splitList(q);
   const keysOf = (node) => [node.node, node.owner, node.next_key, ...node.former_keys.map(({ key }) => key)];
+  const labelsOf = (node) => Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   const matches = (node, text) =>
     keysOf(node).some((key) => key?.startsWith(text)) ||
-    [node.name, node.ip, node.endpoint, node.url, node.software].some((field) => field?.toLowerCase().includes(text));
+    [node.name, node.ip, node.endpoint, node.url, node.software, ...labelsOf(node)].some((field) => field?.toLowerCase().includes(text));
   const isFound = (node) => terms.length === 0 || terms.some((text) => matches(node, text));
   return nodes.filter(
     (node) =>
@@ -90,7 +91,8 @@ export default function Nodes({ status, query }) {
   const who = useStore(session);
   const hasChecks = Boolean(status.service_checks);
   const list = useNodeList(owner);
-  const pool = usePool(state === "in-pool" && !isOwnOnly(who));
+  const offersPool = hasChecks && !role && !owner;
+  const pool = usePool((offersPool || state === "in-pool") && !isOwnOnly(who));
   const { data } = list;
   // This order decides between nodes that are equal in the chosen one.
   const nodes = useMemo(() => {
@@ -100,7 +102,7 @@ export default function Nodes({ status, query }) {
   const columns = useMemo(() => columnsOf(nodes, hasChecks), [nodes, hasChecks]);
   const rows = useMemo(() => sortNodes(filterNodes(nodes, { ...query, state }, pool.data), sort), [nodes, query, pool.data]);
   const actions = html`
-    <${Search} label=${who.shows_addresses ? "Name, URL, key, IP, version" : "Name, URL, key or version"} value=${q}
+    <${Search} label=${who.shows_addresses ? "Name, URL, label, key, IP" : "Name, URL, label or key"} value=${q}
       onInput=${(event) => setQuery({ q: event.target.value })} />
     ${
       !role &&
@@ -108,7 +110,7 @@ export default function Nodes({ status, query }) {
       onChange=${(state) => setQuery({ state, class: "" })} />`
     }
     ${(who.role || query.standing) && html`<${Filter} name="standing" value=${query.standing} words=${STANDINGS} />`}
-    ${pool.data && html`<${ClassFilter} pool=${pool.data} value=${query.class} />`}
+    ${pool.data && (state === "in-pool" || query.class) && html`<${ClassFilter} pool=${pool.data} value=${query.class} />`}
     <${ListFilters} nodes=${nodes} list=${query.list} label=${query.label} />
     <${Select} label="Role" value=${role} options=${ROLES} onChange=${(role) => setQuery({ role, class: "" })} />`;
   const age = data?.isLoading
@@ -127,11 +129,11 @@ export default function Nodes({ status, query }) {
       hint=${"`pingward nodes` finds the others."} />`
     }
     ${pool.data ? html`<${PoolNotice} pool=${pool.data} />` : html`<${Failure} error=${pool.error} />`}
-    ${hasChecks && !role && !owner && html`<${PoolFiles} query=${query} hasAllFormats=${state === "in-pool"} />`}
+    ${offersPool && html`<${PoolFiles} query=${query} isOld=${Boolean(pool.data?.old)} hasAllFormats=${state === "in-pool"} />`}
     <${Loaded} from=${list}>
       ${() =>
         rows.length > 0
-          ? html`<${NodeTable} rows=${rows} columns=${columns} total=${nodes.length} sort=${sort} query=${query} />`
+          ? html`<${NodeTable} rows=${rows} columns=${columns} total=${nodes.length} sort=${sort} query=${query} isLoading=${data.isLoading} />`
           : html`<div class="card">${empty("No node matches.")}<a href="#/nodes">Show all nodes</a></div>`}
     <//>
   <//>`;

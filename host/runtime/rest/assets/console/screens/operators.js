@@ -1,7 +1,7 @@
 // The people and programs with tokens of their own.
 
 import { html } from "../vendor/preact.js";
-import { time } from "../lib/format.js";
+import { NONE, time } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { useRole } from "../lib/session.js";
 import { ROLE_RIGHTS, addOperator, revokeOperator } from "../parts/access-actions.js";
@@ -13,6 +13,7 @@ const COLUMNS = {
   Name: ({ name }) => html`<a href="#/changes?operator=${name}" title="The changes by ${name}">${name}</a>`,
   Role: (operator) => operator.role,
   Added: (operator) => time(operator.added_ms),
+  "Added by": (operator) => operator.creator ?? NONE,
   Expires: ({ expires_ms: ms, expired }) => (ms ? html`${time(ms)} ${expired && badge("expired")}` : "never"),
 };
 const ACTION = { Action: (operator) => actionButton(revokeOperator(operator), "link") };

@@ -119,13 +119,13 @@ function Slot({ slot, view, status, query }) {
       actions=${cancels && actionButton(rollBack(slot))}
       note="It decides from round ${scheduled.round} (about ${time(scheduled.from_ms)})${cause}. The last settled round is ${status.round}." />`
     }
+    ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     ${
       view.shadow &&
       html`<${Policy} slot=${slot} policy=${view.shadow} state="shadow"
       actions=${[actionButton(shadow(slot)), activateButton(view.shadow)]}><${ShadowReport} slot=${slot} /><//>`
     }
     ${view.staged.map(candidate)}
-    ${previous && html`<${Policy} slot=${slot} policy=${previous} state="previous" actions=${previousAction} />`}
     <div class="columns">
       ${(active || view.faults_total > 0) && faults}
       ${decidesRounds(slot) && html`<${Cost} slot=${slot} members=${status.queue} />`}
@@ -140,17 +140,22 @@ function SlotLink({ slot, view, isCurrent }) {
     shadow: view.shadow,
     staged: view.staged.length,
   };
+  const others = Object.keys(states).filter((state) => states[state]);
   return html`<a class="stat" href="#/policies/${slot}" aria-current=${isCurrent && "page"}>
-    <div class="actions"><b>${capitalize(slot)}</b>${Object.keys(states)
-      .filter((state) => states[state])
-      .map(badge)}</div>
+    <b>${capitalize(slot)}</b>
     <div class="muted">${policyName(view.active)}</div>
+    ${others.length > 0 && html`<div class="actions"><small class="muted">Also</small>${others.map(badge)}</div>`}
   </a>`;
 }
 
 export default function Policies({ status, item, query }) {
-  const slot = SLOTS.includes(item) ? item : "ban";
+  const slot = item || "ban";
   const policies = useResource("v1/policies", { gapMs: 500 });
+  if (!SLOTS.includes(slot)) {
+    const links = SLOTS.map((name) => html`<a href="#/policies/${name}">${name}</a>`);
+    return html`<${Page} title="Not found"><p>There is no slot ${slot}. Choose one of these:</p><div class="inline-list">${links}</div><//>`;
+  }
+
   const actions = policies.data && actionButton(stage(slot, slotOf(policies.data, slot).active), slot === "check" ? "" : "primary");
   return html`<${Page} title="Policies" actions=${actions}>
     <${Loaded} from=${policies}>

@@ -6,6 +6,7 @@ import { checkProof, fromBase64, parseKeys } from "../lib/proof.js";
 import { useResource } from "../lib/resource.js";
 import { Card, Facts, Failure, Loaded, Notice, Page, badge, code, empty, withCode } from "../parts/basics.js";
 import { Download } from "../parts/download.js";
+import { signerList } from "../parts/record-list.js";
 import { Table } from "../parts/table.js";
 
 const MAX_KEYS_BYTES = 4 << 20;
@@ -20,7 +21,12 @@ const CHECK_COLUMNS = {
 function Verdict({ checks, state }) {
   const has = (wanted) => checks.some(({ result }) => result === wanted);
   if (has("failed")) {
-    return html`<${Notice} tone="bad" title="The proof is invalid" hint="Do not trust this record. Get it from another node." />`;
+    const { text } = checks.find(({ result }) => result === "failed");
+    return html`<${Notice} tone="bad" title="The proof is invalid" quote=${text} hint="Do not trust this record." />`;
+  }
+  if (has("not confirmed")) {
+    return html`<${Notice} tone="warn" title="Get newer keys"
+      hint=${"These keys do not know the signers. Do not trust this record until a new file from `pingward validators keys` confirms it."} />`;
   }
   return has("not checked")
     ? html`<${Notice} tone="warn" title="The proof is only partly checked" hint="No check failed, but this node lacks the data for some." />`
@@ -48,6 +54,7 @@ function Proof({ record, wanted }) {
     <${Loaded} from=${{ data: checks }}>
       ${() => html`<${Verdict} checks=${checks} state=${record.state} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
     <//>
+    <${Facts} of=${{ "Signed by": signerList(record.certificate.signatures, directory) }} />
     <h3>What this check trusts</h3>
     <p>
       ${`It runs in your browser, but trusts this node for ${trusted}. `}
@@ -83,14 +90,24 @@ const factsOf = ({ certificate, ...record }) => ({
   Header: code(record.header),
 });
 
+function explainAbsence(error, role) {
+  if (error.code === "record_deleted") {
+    const hint = "The validators have deleted it by their limits, or an admin has accepted its loss or withdrawn its validators. Check the digest, or look for it in an export.";
+    return { message: "The cluster does not keep this record", hint };
+  }
+  if (role === "super" && error.code?.startsWith("unknown_record")) {
+    const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
+    return { message: "This super does not have the record", hint };
+  }
+  return error;
+}
+
 export default function Record({ item, status }) {
   const path = `v1/records/${item}`;
   const openedMs = useMemo(() => performance.now(), []);
   const isFinal = (record) => record.certificate && (record.body != null || performance.now() - openedMs > CONTENT_WAIT_MS);
   const resource = useResource(path, { gapMs: (record) => (isFinal(record) ? Infinity : 1_000) });
-  const mayBeExpired = status.role === "super" && resource.error?.code?.startsWith("unknown_record");
-  const hint = "Supers forget a record when it expires. Check the digest, or look it up on a follower or validator.";
-  const error = mayBeExpired ? { message: "This super does not have the record", hint } : resource.error;
+  const error = resource.error && explainAbsence(resource.error, status.role);
   const download = resource.data && html`<${Download} path=${path} name="record.json">Download as JSON<//>`;
   return html`<${Page} title="Record ${short(item)}" actions=${download}>
     <${Loaded} from=${{ ...resource, error }}>

@@ -37,15 +37,18 @@ function Setting({ setting, view, hasCheck }) {
     typeof value === "boolean"
       ? Boolean(setting.default)
       : (setting.words?.[setting.default] ?? setting.default ?? value);
+  const inUse = view.in_use?.find(({ key }) => key === setting.name);
   // Without a check, `observe` does nothing and `enforce` stops all pay. So the link replaces the button.
   const lacksCheck = setting.name === "checks.mode" && !hasCheck;
   return html`<div class="setting">
     <div>
       <span class="mono">${setting.name}</span><p class="muted">${withCode(capitalize(setting.meaning))}</p>
+      ${inUse && html`<p>${inUse.text}.</p>`}
       ${lacksCheck && html`<p>No check is active. <a href="#/policies/check">Choose a check first</a></p>`}
     </div>
     <div class="number">
       ${inWords(value, view.readable[setting.name])}
+      ${inUse && html`<p><span class="badge warn">in use</span> ${showValue(inUse.used)}</p>`}
       ${initial !== value && html`<p class="muted">default ${showValue(initial)}</p>`}
       ${nextValue !== value && html`<p>${badge("scheduled")} ${showValue(nextValue)} from round ${next.round}</p>`}
     </div>

@@ -2,10 +2,14 @@
 
 import { html } from "../vendor/preact.js";
 import { NONE, capitalize, compareTexts, nodeName, number, time } from "../lib/format.js";
+import { findSet } from "../lib/proof.js";
 import { useResource } from "../lib/resource.js";
-import { Card, Facts, Loaded, Notice, Page, code, empty, nodeLink } from "../parts/basics.js";
+import { alertNotices } from "../parts/attention.js";
+import { Card, Facts, Failure, Loaded, Notice, Page, code, empty, nodeLink } from "../parts/basics.js";
+import { signerList } from "../parts/record-list.js";
 import { Table } from "../parts/table.js";
 
+const STATEMENT_ALERTS = ["validators_missing", "statement_refused", "statement_unchecked"];
 const COLUMNS = {
   Validator: nodeLink,
   "Checked through round": (validator) => validator.checked_round ?? NONE,
@@ -14,17 +18,32 @@ const COLUMNS = {
 
 const byName = (a, b) => compareTexts(nodeName(a), nodeName(b));
 
+/** Why the keys do not vouch for a statement; null if they do. */
+function problemOf(statement, directory) {
+  try {
+    findSet(statement, directory);
+    return null;
+  } catch (error) {
+    return error.message;
+  }
+}
+
 function Content({ latest, next_round: next, off_reason: offReason, quorum, round, validators }) {
+  const keys = useResource(latest ? "v1/validators/keys" : null, { gapMs: 5_000 });
+  const problem = keys.data && problemOf(latest, keys.data);
   const facts = latest && {
     Round: `${latest.round}, settled at ${time(latest.time_ms)}`,
     Accounts: number(latest.count),
     Signatures: `${latest.signatures.length}; the quorum is ${quorum}`,
+    "Signed by": signerList(latest.signatures, keys.data),
     Root: code(latest.root),
-    "Save your proof": code("pingward statement get NODE --output json > statement.json"),
+    "Save your proof": keys.data && !problem && code("pingward statement get NODE --output json > statement.json"),
   };
   const schedule = next && html`<span class="muted">next in round ${next}; the last settled one is ${round}</span>`;
   return html`
     ${offReason && html`<${Notice} tone="info" title="This cluster makes no statements" hint=${`${capitalize(offReason)}.`} />`}
+    ${problem && html`<${Notice} tone="bad" title="The latest statement is invalid" hint="${problem} Wait for the next statement." />`}
+    <${Failure} error=${keys.error} />
     <${Card} title="Latest statement" actions=${schedule}>
       ${latest ? html`<${Facts} of=${facts} />` : empty("No statement has been signed yet.")}
     <//>
@@ -33,8 +52,9 @@ function Content({ latest, next_round: next, off_reason: offReason, quorum, roun
     <//>`;
 }
 
-export default function Statements() {
+export default function Statements({ status }) {
   return html`<${Page} title="Statements">
+    ${alertNotices(status, (name) => STATEMENT_ALERTS.includes(name))}
     <${Loaded} from=${useResource("v1/statements")}>${(data) => html`<${Content} ...${data} />`}<//>
   <//>`;
 }

@@ -47,7 +47,7 @@ export default function Status({ status, page }) {
     }
     <${Health} summary=${summary} isPlain=${!isSignedIn} />
     ${nodes.data && !nodes.error && summary.data?.health.state !== "unknown" && html`<${TroubledGroups} ...${nodes.data} />`}
-    <${NodeStrips} nodes=${nodes} outages=${outages} isUnknown=${summary.data?.health.state === "unknown"}>
+    <${NodeStrips} nodes=${nodes} isUnknown=${summary.data?.health.state === "unknown"}>
       ${isSignedIn && html`<${Attention} status=${status} />`}
     <//>
     ${text && html`<p class="own-text">${text}</p>`}
