@@ -4,6 +4,8 @@ mod access;
 mod checks;
 mod conflicts;
 mod decisions;
+mod dialogs;
+mod group;
 mod history;
 mod owners;
 mod proxy;
@@ -66,6 +68,7 @@ fn console_shows_and_changes_a_running_demo() {
     nodes_are_found_by_keyboard(&mut tab, &api);
     policy_is_changed(&mut tab, &api, &folder.path().join("data/super-1"));
     gaps_of_a_comparison_are_explained(&mut tab);
+    a_full_plot_moves_its_labels(&mut tab);
     setting_is_changed(&mut tab, &api);
     checks::a_broken_service_is_shown_everywhere(&mut tab, &api, &mut demo);
     checks::endpoint_is_approved_and_withdrawn(&mut tab, &api, &mut demo);
@@ -218,6 +221,26 @@ fn gaps_of_a_comparison_are_explained(tab: &mut Tab) {
     for text in [with_rounds, without_rounds] {
         assert!(text.contains("The comparison ends with round 12") && text.contains("The time is over"), "{text}");
     }
+}
+
+fn a_full_plot_moves_its_labels(tab: &mut Tab) {
+    let script = "Promise.all([import('./console/vendor/preact.js'), import('./console/parts/chart.js')])
+        .then(async ([{ html, render }, { BarChart }]) => {
+            const box = document.body.appendChild(document.createElement('div'));
+            const { fillText } = CanvasRenderingContext2D.prototype;
+            const lines = [{ label: 'Points', color: 'good', value: () => 1 }];
+            // A new plot is resized once, which also draws its labels again.
+            for (const period of ['first', 'second', 'third', 'fourth']) {
+                await new Promise(resolve => {
+                    CanvasRenderingContext2D.prototype.fillText = text => text === period && resolve();
+                    render(html`<${BarChart} rows=${[{ period }, { period }]} lines=${lines} />`, box);
+                });
+            }
+            CanvasRenderingContext2D.prototype.fillText = fillText;
+            render(null, box);
+            box.remove();
+        })";
+    tab.0.evaluate(script).expect("the axis never got the new labels");
 }
 
 fn setting_is_changed(tab: &mut Tab, api: &str) {

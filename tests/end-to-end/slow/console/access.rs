@@ -134,6 +134,8 @@ fn each_role_sees_its_buttons(tab: &mut Tab, network: &Network, key: &str) {
             tab.open(&network.site.api, screen);
             tab.see(selector, text);
             tab.wait_for(&format!("{ACTIONS} === '{}'", if is_admin { for_admins } else { "" }));
+            let has_note = "document.querySelector('.page-head').textContent.includes('need the role admin')";
+            tab.wait_for(&format!("{has_note} !== {is_admin}"));
         }
     }
     tab.assert_no_problems(&[]);

@@ -177,6 +177,7 @@ pub fn a_wrong_check_is_rolled_back(tab: &mut Tab, api: &str) {
     tab.see(".notice", "fail together");
     tab.click(".notice a", "Show the reasons");
     tab.see(ROW, MARKUP);
+    tab.see(".notice", "The pool is old");
     tab.open(api, "nodes?state=in-pool");
     tab.see(".notice", "The pool is old");
     tab.see(ROW, "follower-1");

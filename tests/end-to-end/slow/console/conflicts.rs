@@ -102,7 +102,7 @@ fn the_console_asks_before_it_replaces_a_scheduled_change() {
 }
 
 /// Confirms the open dialog, and returns while its request is held back.
-fn confirm_and_hold(tab: &mut Tab) {
+pub fn confirm_and_hold(tab: &mut Tab) {
     tab.see(".preview", "points_per_round");
     tab.0.evaluate(HOLD_NEXT_CHANGE).unwrap();
     tab.fill("[name=reason]", "a test");
@@ -112,13 +112,12 @@ fn confirm_and_hold(tab: &mut Tab) {
 
 /// Follows the hint of a refusal.
 fn start_rollback_again(tab: &mut Tab) {
-    tab.see("dialog [role=alert]", "Cancel and start again");
-    tab.click("dialog button", "Cancel");
-    tab.wait_for("!document.querySelector('dialog')");
-    tab.click("button", "Roll back…");
+    tab.see("dialog [role=alert]", "Preview it again");
+    tab.click("dialog button", "Preview again");
+    tab.see("dialog button", "Roll back");
 }
 
-fn stage_reward(site: &Site, points: u64, option: &str) {
+pub fn stage_reward(site: &Site, points: u64, option: &str) {
     let config = format!(r#"{{"points_per_round":{points}}}"#);
     site.run_ok(&["policy", "stage", "reward", "--policy-config", &config, option, "--yes"]);
 }

@@ -187,6 +187,12 @@ fn earnings_are_added_up(tab: &mut Tab, api: &str, folder: &Path) {
     tab.wait_for(&has_total);
     tab.click("[aria-label='Remove f-4']", "");
     tab.wait_for(&format!("Object.values(localStorage).join() === 'keys={}'", keys[0]));
+    tab.wait_for(r"/from=\d{4}-\d\d-\d\d&to=\d{4}/.test(location.hash)");
+
+    // A frame has its own window, so its changes reach this page as those of another tab do.
+    let other_tab = "document.body.appendChild(document.createElement('iframe')).contentWindow.localStorage";
+    tab.wait_for(&format!("({other_tab}.setItem(localStorage.key(0), 'keys={}'), true)", keys.join(",")));
+    tab.see("td a", "f-4");
     tab.assert_no_problems(&[]);
 }
 
@@ -216,11 +222,14 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
         2 * earned
     ));
     close(tab, "none");
-    tab.see("dialog [role=alert]", "The payout 2027.01 was closed");
+    tab.see("dialog [role=alert]", "2027.01");
     tab.click("dialog button", "Cancel");
     let payment = "tr:has([href='#/payouts/2027.01'])";
     tab.open(&site.api, "my-nodes");
     tab.see(payment, address);
+    tab.open(&site.api, "my-nodes?keys=f-3&tz=UTC&from=2020-01-01&to=2020-01-31");
+    tab.see(".stat", "Points earned02020-01-01");
+    tab.wait_for("!document.querySelector('[data-label=Payout]')");
     tab.open(&site.api, "nodes/f-3");
     tab.see(".stat", "paid out");
     tab.unfold("Earnings");

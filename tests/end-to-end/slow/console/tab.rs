@@ -148,7 +148,7 @@ impl Tab {
     #[track_caller]
     pub fn assert_no_problems(&mut self, expected: &[&str]) {
         let mut problems = self.problems();
-        // The page repeats a read that a loaded node answers with `busy`, and a switch whose tag a round has changed.
+        // The page repeats a read that a loaded node answers with `busy`, and a change whose tag a round has changed.
         let repeated = ["status of 503", "status of 412"];
         problems.retain(|problem| !expected.iter().chain(&repeated).any(|text| problem.contains(text)));
         assert!(problems.is_empty(), "{problems:#?}");

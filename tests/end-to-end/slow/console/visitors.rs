@@ -29,6 +29,7 @@ fn console_shows_a_list_to_visitors() {
     a_nodes_page_is_short(&mut tab);
     response_times_are_described(&mut tab);
     nodes_are_filtered(&mut tab, &site.api);
+    a_row_has_the_warnings_of_its_node(&mut tab);
     a_short_label_is_not_cut(&mut tab, &site.api);
     a_good_node_is_found_on_a_phone(&mut tab, &site.api);
     outages_are_filtered(&mut tab, &site.api);
@@ -186,6 +187,25 @@ fn nodes_are_filtered(tab: &mut Tab, api: &str) {
     tab.choose("[aria-label='Filter by label']", "country");
     tab.choose("[aria-label='Filter by country']", "CH");
     see_only(tab, "basel");
+    tab.open(api, "nodes?q=country=ch");
+    see_only(tab, "basel");
+    tab.open(api, "nodes/Berlin");
+    tab.see("h1", "berlin");
+    tab.open(api, "policies/rewards");
+    tab.see("main p", "There is no slot rewards");
+}
+
+fn a_row_has_the_warnings_of_its_node(tab: &mut Tab) {
+    let row = "Promise.all([import('./console/vendor/preact.js'), import('./console/parts/node-table.js')])
+        .then(([{ html, render }, { NodeTable }]) => {
+            const box = document.createElement('div');
+            const rows = [{ check: { outcome: 'passed' }, warnings: [{ text: 'it earns nothing' }] }];
+            render(html`<${NodeTable} rows=${rows} columns=${['check']} total=${1} sort='name' />`, box);
+            const text = box.querySelector('[role=cell]').textContent;
+            render(null, box);
+            return text;
+        })";
+    assert_eq!(tab.0.evaluate(row).unwrap(), "passed; it earns nothing");
 }
 
 fn a_short_label_is_not_cut(tab: &mut Tab, api: &str) {
@@ -230,8 +250,10 @@ fn a_good_node_is_found_on_a_phone(tab: &mut Tab, api: &str) {
 
 fn outages_are_filtered(tab: &mut Tab, api: &str) {
     tab.see_without_overflow(api, "outages?label=country=DE&from=2001-01-01T00:00:00Z", "tr", "bonn");
-    tab.choose("[type=datetime-local]", "2002-01-01T12:00");
+    tab.choose("[name=from]", "2002-01-02");
     tab.wait_for("location.hash.includes('from=200') && !location.hash.includes('2001-01')");
+    tab.choose("[name=to]", "2002-01-01");
+    tab.see(".notice", "The period ends before it begins");
     tab.open(api, "outages?node=bonn&to=2001-01-01T00:00:00Z");
     tab.see(".card", "No outage matches");
     tab.click("a", "Show all outages");

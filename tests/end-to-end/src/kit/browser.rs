@@ -99,7 +99,8 @@ impl Browser {
         let result = self.call("Page.navigate", &json!({ "url": url }))?;
         ensure!(result["errorText"].is_null(), "{url}: {result}");
         // A screen can add its own parameters to the address at once.
-        self.wait_for(&format!("location.href === {0} || location.href.startsWith({0} + '?')", json!(url))).map(drop)
+        let is_open = format!("['?', '&'].some(sign => (location.href + sign).startsWith({} + sign))", json!(url));
+        self.wait_for(&is_open).map(drop)
     }
 
     /// The value of a JavaScript expression, or of its promise.
