@@ -119,7 +119,7 @@ fn a_ban_that_was_previewed_before_another_one_is_refused() {
 
     let current = world.state.member_tag(&node("A")).unwrap();
     let until = world.state.members[&node("A")].hot.until;
-    for stale in [ban(1), Operation::LiftNodes(alloc::vec![node("A")])] {
+    for stale in [ban(1), Operation::LiftNodes(vec![node("A")])] {
         assert_eq!(decide(&mut world, previewed, stale).reply, Err(Rejection::Changed { tag: current }));
     }
     assert_eq!(world.state.members[&node("A")].hot.until, until);
