@@ -51,7 +51,6 @@ actions! {
     ForOwner Any "--owner" "?owner=KEY";
     OwnerKey Any "--owner-key {file}" "";
     ReadLocal Any "--read local" "?read=local";
-    RemoveOthers Any "--remove-others" "field remove_others";
     ToWallets Any "--to-wallets" "?to_wallets=true";
     Until Any "--until {time}" "field until";
 
@@ -103,7 +102,6 @@ actions! {
     EndMaintenance Member "maintenance end" "";
     NewOwnerKey Owner "key new owner.key" "";
     Object Member "object --reason {text}" "POST /v1/objections";
-    ChoosePayoutAddress Member "owner payout-address ADDRESS" "";
     ShowOwnerKey Owner "key show owner.key" "";
     VerifyOwner Super "nodes verify {node} --owner {public_key}" "";
     Component Any "--component {component}" "";
@@ -115,7 +113,6 @@ actions! {
     // Policies.
     AcceptPolicy Any "policy accept {slot}" "POST /v1/policies/{slot}/accept";
     ApprovePolicy Any "policy approve |{slot} {policy} --key {file}" "POST /v1/approvals";
-    BuildPolicy Any "policy build |{dir}" "";
     CaptureCall Any "policy capture --slot {slot} --round {round}" "GET /v1/rounds/{round}/inputs";
     CheckPolicy Any "policy check" "";
     DryRunPolicy Any "policy stage {slot} {file} --dry-run" "";
@@ -182,7 +179,7 @@ actions! {
     RestoreComponentFile ThisNode "policy restore-file {slot}" "";
     RetryAllBatches Any "record retry --all" "POST /v1/records/retry";
     RewindClusterTime Any "cluster time rewind {time}" "POST /v1/cluster/time/rewind";
-    StageCheck Any "policy stage check" "POST /v1/policies/check";
+    StagePolicy Any "policy stage {slot}" "POST /v1/policies/{slot}";
 
     // Routes that hints name for the authors of HTTP clients.
     GetOpenApi Any "" "GET /openapi.json";

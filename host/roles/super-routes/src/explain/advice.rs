@@ -86,7 +86,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         } else {
             "This network makes payouts, and the node has no address for them. Payouts leave its points out."
         };
-        all.push(step("payout_address", text, signed_by_owner(ActionKind::ChoosePayoutAddress, explanation)));
+        all.push(step("payout_address", text, signed_by_owner(ActionKind::SetPayoutAddress, explanation)));
     }
 
     all

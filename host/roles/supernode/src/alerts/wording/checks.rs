@@ -117,7 +117,7 @@ fn advice(problem: &CheckProblem) -> Hint {
         CheckProblem::ChangedFile(_) | CheckProblem::FurtherFiles(_) => hint![
             "the origin has probably changed. Remove each such path from `files` in the check's config, or correct its \
              hash, and activate that config with ",
-            StageCheck,
+            StagePolicy.of(["check"]),
             ". Until then, only the mirrors that lost the file before most others get strikes. They leave the pool, and so \
              do mirrors with other content while any mirror passes"
         ],
