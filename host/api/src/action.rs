@@ -148,6 +148,13 @@ impl Action {
         self
     }
 
+    /// Puts `words` in place of `option`, if that is the last one that [`Self::with`] has added.
+    pub fn replace_last_option(&mut self, option: &Self, words: &str) {
+        if let Some(start) = self.command.as_ref().and_then(|command| command.strip_suffix(option.words())) {
+            self.command = Some(format!("{}{words}", start.trim_end()));
+        }
+    }
+
     /// The command, or else the route, without backticks.
     pub fn words(&self) -> &str {
         self.command.as_deref().or(self.route.as_deref()).unwrap_or_default()

@@ -59,6 +59,12 @@ impl Hint {
         self.0.iter().filter_map(|part| part.action.as_ref())
     }
 
+    /// Whether the parts spell `text`, and each action is the one that its part shows.
+    pub fn spells(&self, text: &str) -> bool {
+        let shows_its_action = |part: &HintPart| part.action.as_ref().is_none_or(|it| it.to_string() == part.text);
+        self.0.iter().all(shows_its_action) && self.to_string() == text
+    }
+
     /// The hint for a field `hint_parts`, which plain text does not need.
     pub fn if_actionable(self) -> Option<Self> {
         let has_action = self.actions().next().is_some();

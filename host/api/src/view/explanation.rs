@@ -16,7 +16,7 @@ use super::{
     Cause, EntryView, FaultView, FormerKey, IncidentView, KeyView, ListMembership, MaintenanceWindow, MemberChecks,
     MoveView, NodeWarning, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
-use crate::action::Action;
+use crate::action::{Action, Machine};
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -380,6 +380,20 @@ pub struct Advice {
     pub link: Option<String>,
     /// The round whose explanation has more; null if there is none.
     pub round: Option<u64>,
+}
+
+impl Advice {
+    /// The text, then the command and where to run it.
+    pub fn sentences(&self) -> Vec<String> {
+        let Some(action) = &self.action else { return vec![self.text.clone()] };
+        let place = match action.machine {
+            Machine::Super => "In a super's folder, the operator runs",
+            Machine::Member => "In the node's folder on its machine, run",
+            Machine::Owner => "On the machine with the owner key, run",
+            Machine::Any | Machine::ThisNode | Machine::Validator | Machine::Unknown => "On any machine, run",
+        };
+        vec![self.text.clone(), format!("{place} {action}.")]
+    }
 }
 
 /// What left a member's balance by claims and by penalties.

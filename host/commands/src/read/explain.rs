@@ -4,6 +4,7 @@ mod refusal;
 
 use std::io::IsTerminal as _;
 
+use api::action::{Action, ActionKind};
 use api::view::explanation::{Advice, Explanation, Paragraph, Topic};
 use clap::Args;
 use futures_util::future::BoxFuture;
@@ -15,10 +16,6 @@ use crate::failure::Failure;
 use crate::options::source::ReadOptions;
 use crate::text::{field, fits_screen, sentence};
 use crate::{block_on, renaming};
-
-/// The options with which the commands in a super's advice find the cluster: for a follower, and for a node from a list.
-const FOLLOWER_OPTIONS: &str = " --config node.toml";
-const LISTED_OPTIONS: &str = " --api URL";
 
 /// The first line of the help. `pingward` has the same help, and more options.
 pub const ABOUT: &str = "Explain why a node was warned, banned or paid, and what to do";
@@ -75,14 +72,15 @@ impl Question {
 
             let is_own = source.connection.own_node().is_ok_and(|own| own == Some(node));
             let typed = source.connection.as_typed();
-            let options = (if is_own { FOLLOWER_OPTIONS } else { LISTED_OPTIONS }, typed.as_str());
+            let usual = if is_own { ActionKind::Config.of(["node.toml"]) } else { ActionKind::Api.into() };
             let folds = !self.evidence && self.round.is_none() && std::io::stdout().is_terminal();
             source.output().show(&explanation, |explanation: &Explanation| {
                 let mut explanation = explanation.clone();
                 if self.evidence {
                     lead_with_pay(&mut explanation.text, explanation.points);
                 }
-                text(&explanation, options, folds)
+                use_typed_options(&mut explanation.advice, &mut explanation.text, &usual, &typed);
+                text(&explanation, folds)
             })?;
             Ok((api, explanation))
         })
@@ -98,14 +96,26 @@ fn lead_with_pay(paragraphs: &mut [Paragraph], points: Option<i64>) {
 
 /// The commands in the advice get the `typed` options instead of the `usual` ones, because the super cannot know where the
 /// owner has the config, or by which URL it is reached.
-fn text(explanation: &Explanation, (usual, typed): (&str, &str), folds_evidence: bool) -> String {
+fn use_typed_options(advice: &mut [Advice], paragraphs: &mut [Paragraph], usual: &Action, typed: &str) {
+    for step in advice.iter_mut() {
+        let Some(action) = &mut step.action else { continue };
+        action.replace_last_option(usual, typed);
+        step.command.clone_from(&action.command);
+    }
+
+    if let Some(paragraph) = paragraphs.iter_mut().find(|paragraph| paragraph.kind == Topic::Advice) {
+        paragraph.sentences = advice.iter().flat_map(Advice::sentences).collect();
+    }
+}
+
+fn text(explanation: &Explanation, folds_evidence: bool) -> String {
     let commands: Vec<&str> = explanation.advice.iter().filter_map(|advice| advice.command.as_deref()).collect();
     let paragraph = |paragraph: &Paragraph| {
         let line = |text: &String| {
             let line = format!("  {}", renaming::hint(&plain::line(text)));
             // A command must stay on one line, so that it can be copied.
             let has_command = commands.iter().any(|command| text.contains(command));
-            if has_command { line.replace(usual, typed) + "\n" } else { sentence(&line, 4) }
+            if has_command { line + "\n" } else { sentence(&line, 4) }
         };
         let sentences: String = paragraph.sentences.iter().map(line).collect();
         format!("{}\n{sentences}", field(&paragraph.title))
@@ -170,6 +180,27 @@ mod tests {
             lead_with_pay(&mut paragraphs, Some(points));
             assert_eq!(paragraphs.map(|paragraph| paragraph.kind), expected);
         }
+    }
+
+    #[test]
+    fn the_commands_of_the_advice_get_the_typed_options() {
+        let usual = ActionKind::Config.of(["node.toml"]);
+        let mut advice =
+            [Action::from(ActionKind::Doctor).with(usual.clone()), ActionKind::ListNodes.into()].map(|action| Advice {
+                cause: "policy".into(),
+                text: "Look.".into(),
+                command: action.command.clone(),
+                action: Some(action),
+                link: None,
+                round: None,
+            });
+        let mut paragraphs =
+            [Paragraph { kind: Topic::Advice, title: String::new(), sentences: Vec::new(), evidence: false }];
+
+        use_typed_options(&mut advice, &mut paragraphs, &usual, " --config /etc/f.toml");
+
+        let doctor = "On any machine, run `pingward doctor --config /etc/f.toml`.";
+        assert_eq!(paragraphs[0].sentences, ["Look.", doctor, "Look.", "On any machine, run `pingward nodes`."]);
     }
 
     #[test]

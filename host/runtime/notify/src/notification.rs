@@ -103,8 +103,10 @@ pub struct Summary {
     pub detail: String,
     /// Equal for details that differ only in a time, such as "2 days behind" and "3 days behind".
     pub timed_reason: Option<u16>,
-    /// The end of a ban that the detail names, ms since 1970. Details that differ only in it share a line.
+    /// The end of a ban that the detail names, ms since 1970.
     pub until_ms: Option<u64>,
+    /// The detail without that end. Details that differ only in their ends share a line.
+    pub detail_without_end: Option<String>,
     /// What the owner can do, in whole sentences; may be empty.
     pub advice: String,
 }
@@ -161,9 +163,10 @@ impl Notification {
         Self { summary: Some(summary), ..self }
     }
 
-    /// Sets [`Summary::until_ms`].
-    pub(crate) fn lasting_until(self, until_ms: Option<u64>) -> Self {
-        Self { summary: self.summary.map(|summary| Summary { until_ms, ..summary }), ..self }
+    /// Sets [`Summary::until_ms`] and [`Summary::detail_without_end`].
+    pub(crate) fn lasting_until(self, until_ms: Option<u64>, detail_without_end: String) -> Self {
+        let detail_without_end = until_ms.map(|_| detail_without_end);
+        Self { summary: self.summary.map(|summary| Summary { until_ms, detail_without_end, ..summary }), ..self }
     }
 
     /// The page that shows this node with others: the outages since its own began, or else all nodes.
@@ -219,8 +222,8 @@ impl Subject<'_> {
         until_ms: Option<u64>,
         cause: Option<&Cause>,
     ) -> Notification {
+        let why = after_standing(standing.name(), reason);
         let report = |kind, plural, consequence: &str| {
-            let why = after_standing(standing.name(), reason);
             let detail = with_cause(&format!("{standing}{why}{consequence}"), cause);
             self.caused(kind, &format!("is {standing}{why}{consequence}"), cause).in_plural(plural, &detail)
         };
@@ -236,7 +239,8 @@ impl Subject<'_> {
             Standing::Suspended => report(Kind::Suspended, "are suspended", " (not paid meanwhile)"),
             Standing::Banned => {
                 let until = until_ms.map(|ms| format!(" (until about {})", format_utc(ms))).unwrap_or_default();
-                report(Kind::Banned, "are banned", &until).lasting_until(until_ms)
+                let without_end = with_cause(&format!("{standing}{why}"), cause);
+                report(Kind::Banned, "are banned", &until).lasting_until(until_ms, without_end)
             }
         }
     }

@@ -6,7 +6,6 @@
 //! The facts come from two sources. [`Explanation`] is the JSON of the response, so its values are mostly texts.
 //! [`Background`] is never sent. It has the kernel's typed values, and the flags that choose between wordings.
 
-use api::action::Machine;
 use api::kinds::AutomaticMove;
 use api::text::format_utc;
 use api::view::MoveView;
@@ -102,7 +101,7 @@ fn quotes_a_share(explanation: &Explanation) -> bool {
 
 /// The sections and the advice in plain text. The advice follows the first section, which begins with what failed.
 pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragraph> {
-    let steps = advice.iter().flat_map(|advice| [advice.text.clone()].into_iter().chain(command_sentence(advice)));
+    let steps = advice.iter().flat_map(Advice::sentences);
     let steps =
         Paragraph { kind: Topic::Advice, title: "What you can do".into(), sentences: steps.collect(), evidence: false };
 
@@ -111,18 +110,6 @@ pub(super) fn paragraphs(sections: &[Section], advice: &[Advice]) -> Vec<Paragra
         paragraphs.insert(sections.len().min(1), steps);
     }
     paragraphs
-}
-
-/// Names the command of an advice, and where to run it.
-fn command_sentence(advice: &Advice) -> Option<String> {
-    let action = advice.action.as_ref()?;
-    let place = match action.machine {
-        Machine::Super => "In a super's folder, the operator runs",
-        Machine::Member => "In the node's folder on its machine, run",
-        Machine::Owner => "On the machine with the owner key, run",
-        Machine::Any | Machine::ThisNode | Machine::Validator | Machine::Unknown => "On any machine, run",
-    };
-    Some(format!("{place} {action}."))
 }
 
 fn paragraph(section: &Section) -> Paragraph {

@@ -22,8 +22,7 @@ pub(super) fn share(Alert { code, about, summary, hint, hint_parts, is_first_han
 /// alone, as it does for a super of an earlier release.
 fn read_parts(alert: &SharedAlert) -> Option<Hint> {
     let parts: Hint = serde_json::from_str(&alert.hint_parts).ok()?;
-    let has_its_commands = parts.actions().all(|action| alert.hint.contains(&action.to_string()));
-    (has_its_commands && parts.to_string() == alert.hint).then_some(parts)
+    parts.spells(&alert.hint).then_some(parts)
 }
 
 /// `node` and `own_name` are those of this super, which may be no member. `fresh` has the bulletins by author.

@@ -53,6 +53,7 @@ fn down(number: u16, reason: &str) -> Notification {
         detail: cause.text.clone(),
         timed_reason,
         until_ms: None,
+        detail_without_end: None,
         advice: "Repair it.".into(),
     });
     down.state = Some(NodeState::Down);

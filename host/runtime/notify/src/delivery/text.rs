@@ -198,11 +198,9 @@ impl<'a> Paragraph<'a> {
         let mut by_cause = BTreeMap::<_, NamesOfCause>::new();
         for one in by_name(self.all.iter().copied(), |one| one.name.as_deref()) {
             let Some(summary) = &one.summary else { continue };
-            let detail = match summary.until_ms {
-                Some(until_ms) => summary.detail.replace(&format_utc(until_ms), ""),
-                None => summary.detail.clone(),
-            };
-            let likeness = (summary.timed_reason, summary.timed_reason.is_none().then_some(detail));
+            let detail = summary.detail_without_end.as_ref().unwrap_or(&summary.detail);
+            let has_end = summary.until_ms.is_some();
+            let likeness = (summary.timed_reason, summary.timed_reason.is_none().then_some((detail, has_end)));
 
             let cause = by_cause.entry(likeness).or_insert_with(|| NamesOfCause::new(&summary.detail));
             cause.is_example |= cause.text != summary.detail;

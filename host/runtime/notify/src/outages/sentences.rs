@@ -32,6 +32,7 @@ impl Tracked {
             detail: cause.clone(),
             timed_reason: self.reading.timed_reason,
             until_ms: None,
+            detail_without_end: None,
             advice: cure.clone(),
         };
         Notification { summary: Some(summary), ..self.notification(Kind::Down, &text, self.outage.clone(), time_ms) }
@@ -49,23 +50,23 @@ impl Tracked {
 
         // No further text follows when a ban or a suspension ends, so this one says how long it lasts.
         let until = self.reading.until_ms.map(|ms| format!(" until about {}", format_utc(ms)));
-        let detail = match self.reading.state.unwrap_or(NodeState::Unknown) {
+        let (detail, end) = match self.reading.state.unwrap_or(NodeState::Unknown) {
             state @ (NodeState::Banned | NodeState::Suspended) => {
                 let until = until.unwrap_or_else(|| " until the ban policy ends that".into());
-                let detail = format!("{state}, without traffic or pay{until}");
-                text += &format!(", but {detail}");
-                detail
+                let detail = format!("{state}, without traffic or pay");
+                text += &format!(", but {detail}{until}");
+                (detail, until)
             }
             state => {
                 let detail = format!("{state}{}", if self.reading.is_warned { ", but still warned" } else { "" });
                 text += &format!(" (state: {detail})");
-                detail
+                (detail, String::new())
             }
         };
 
         self.notification(Kind::Up, &text, outage, time_ms)
-            .in_plural(plural, &detail)
-            .lasting_until(self.reading.until_ms)
+            .in_plural(plural, &format!("{detail}{end}"))
+            .lasting_until(self.reading.until_ms, detail)
     }
 
     pub(super) fn gone(&self, time_ms: u64) -> Notification {
