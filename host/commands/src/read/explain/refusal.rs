@@ -38,7 +38,7 @@ pub(super) async fn explain(failure: Failure, node: NodeId, source: &ReadOptions
     };
 
     let Some(Explanation { what, remedy }) = refusal else { return failure };
-    Failure { code: failure.code, ..Failure::new(format!("the supers refuse this node: {what}"), remedy) }
+    Failure { code: failure.code, ..Failure::new(format!("the supers refuse this node: {what}"), remedy.to_string()) }
 }
 
 fn own_follower(node: NodeId, source: &ReadOptions) -> Option<(Config, NodeKey)> {
@@ -53,7 +53,7 @@ async fn ask_follower(config: &Config, node: NodeId) -> Option<Explanation> {
     let status = timeout(ANSWER_TIMEOUT, api.read::<Status>("/v1/status")).await.ok()?.ok()?;
     // Another node may answer on its port.
     let refused = status.own.filter(|_| status.node == node.to_string())?.refused?;
-    Some(Explanation { what: refused.detail, remedy: refused.hint })
+    Some(Explanation { what: refused.detail, remedy: refused.hint.into() })
 }
 
 /// The supers can also tell a stopped follower whether they would admit its key and its invitation.

@@ -246,8 +246,9 @@ fn a_super_without_results_may_still_have_void_checks_until_it_is_removed() {
 fn failures_at_another_address_are_not_blamed_on_the_super() {
     let state = state("observe");
     let mut checked = round(&state, 1, &[[HostReason::Refused.with(80); 4], [PASSED; 4]]);
-    let hint =
-        |checked: &CheckedRound| disagreement(&state, checked, Seat(0), &checked.checks.seats[0].1).unwrap().hint;
+    let hint = |checked: &CheckedRound| {
+        disagreement(&state, checked, Seat(0), &checked.checks.seats[0].1).unwrap().alert().hint
+    };
     assert!(hint(&checked).contains("clock"));
     let tried = (0..4).map(|index| kernel::round::Indexed { index, value: kernel::Ip::V6([1; 16]) });
     checked.checks.seats[0].1.addresses = Some(tried.collect());
