@@ -164,6 +164,25 @@ groups:
         annotations:
           summary: "The super {{ $labels.name }} answers, but lacks more than 1,000 log entries, takes no part in rounds, or is copying the leader's state."
           description: "Check its disk and its network. `pingward cluster members` shows whether it catches up; its key is {{ $labels.node }}."
+      - alert: PingwardSuperFileGone
+        expr: |-
+          max without (code) (pingward_alerts{code="super_file_gone"}) > 0
+          or on (cluster, instance, about) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardSuperFileGone", alertstate="firing"})
+            unless on (cluster, instance, about) (
+              ALERTS{alertname="PingwardSuperFileGone", alertstate="firing"}
+              and on (cluster, instance) (pingward_alerts_unknown{code="super_file_gone"} or pingward_alerts{code="super_file_gone", about=""} == 0)
+              unless on (cluster, instance, about) label_replace(pingward_alerts_unknown{code="super_file_gone"} > 0, "about", "$1", "subject", "(.*)")
+            )
+            and on (cluster, instance) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A data file of the super {{ $labels.instance }} was deleted or replaced while it runs, so it confirms no more changes."
+          description: "Do not stop it before you have saved its data (in the manual: page \"operations\", section \"rescue deleted data\")."
       - alert: PingwardSuperDistant
         expr: |-
           max without (code) (pingward_alerts{code="super_distant"}) > 0
@@ -809,6 +828,44 @@ groups:
         annotations:
           summary: "A batch of records does not get enough signatures, although a quorum is connected."
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
+      - alert: PingwardValidatorUnreachable
+        expr: |-
+          max by (cluster, name) (pingward_alerts{code="validator_unreachable"}) > 0
+          or on (cluster, name) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorUnreachable", alertstate="firing"})
+            unless on (cluster, name) (
+              ALERTS{alertname="PingwardValidatorUnreachable", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="validator_unreachable"} or pingward_alerts{code="validator_unreachable", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="validator_unreachable"} > 0, "name", "$1", "subject", "(.*)")
+            )
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 5m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The validator {{ $labels.name }} is connected to the supers, but other validators cannot reach it to collect its signature."
+          description: "Check the firewalls and routes between the validators, and its address. `pingward doctor` on a validator shows which others it cannot reach."
+      - alert: PingwardValidatorFileGone
+        expr: |-
+          max by (cluster, name) (pingward_alerts{code="validator_file_gone"}) > 0
+          or on (cluster, name) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorFileGone", alertstate="firing"})
+            unless on (cluster, name) (
+              ALERTS{alertname="PingwardValidatorFileGone", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="validator_file_gone"} or pingward_alerts{code="validator_file_gone", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="validator_file_gone"} > 0, "name", "$1", "subject", "(.*)")
+            )
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The file of records of the validator {{ $labels.name }} was deleted or replaced while it runs."
+          description: "If the file was only moved, put it back. Otherwise restart the validator, which then copies the records from the others."
       - alert: PingwardValidatorDiskLow
         expr: |-
           max by (cluster, about) (pingward_alerts{code="validator_disk_low"}) > 0
