@@ -151,6 +151,7 @@ async fn only_a_local_read_checks_its_token_against_the_last_state() {
         assert_eq!(get("dana", path).await.status, StatusCode::OK, "{path}");
     }
     assert_eq!(get("new", "/v1/operators?read=local").await.code(), "bad_token");
+    assert_eq!(get("new", "/v1/cluster/backup/records").await.code(), "bad_token", "a local backup needs its records");
 }
 
 #[tokio::test]

@@ -37,8 +37,8 @@ pub use cross_site::reject_cross_site;
 pub use token_headers::TOKEN_HEADER;
 use token_headers::read_token;
 
-/// The routes that report on this process. They never ask the leader, so that operators can watch a group that has none.
-const LOCAL_ROUTES: [&str; 4] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics"];
+/// The routes that never ask the leader, so that operators can watch and back up a super that has none.
+const LOCAL_ROUTES: [&str; 5] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics", "/v1/cluster/backup/records"];
 
 /// Who may call a route. `openapi.json` has it as `x-right`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
