@@ -59,7 +59,7 @@ use tracker::ALERT_DELAY;
 pub(crate) use tracker::AlertTracker;
 #[cfg(test)]
 pub(crate) use tracker::tests::TestSuper;
-use validators::ValidatorReadings;
+use validators::{RETURNS_WITHIN, ValidatorReadings};
 use wire::bulletin::{Bulletin, MemberFacts};
 pub use wording::Wording;
 
@@ -300,6 +300,7 @@ impl Alerts {
             |key: &NodeId| members.iter().any(|member| member.key == *key && member.reachable == Some(false));
 
         let connected = self.hub.self_checks();
+        let recent_validators = self.hub.heard_within(RETURNS_WITHIN);
         let too_old = self.hub.too_old();
         let count_copies = self.hub.copy_counter();
         let is_disk_low = self.hub.is_disk_low_by_validator();
@@ -327,6 +328,7 @@ impl Alerts {
                 other_cluster: self.other_cluster.expected(state),
                 large_outages,
                 idle_supers,
+                recent_validators,
                 refused_members: self.refused_members.waiting(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },

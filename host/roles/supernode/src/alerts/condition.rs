@@ -1,6 +1,6 @@
 //! The cluster's condition at one moment: the facts that alerts, metrics and the status read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::view::{Alert, HeldMember};
@@ -60,6 +60,8 @@ pub struct Health {
     pub old_validators: Vec<String>,
     /// The set again, with the self-checks of those that are connected.
     pub self_checks: Vec<(Validator, Option<SelfChecks>)>,
+    /// Those whose last message is so recent that they may only be restarting.
+    pub recent_validators: BTreeSet<NodeId>,
     /// The number of validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
     pub leaders_validators: Option<usize>,
     /// Whether this super votes, and any super has a quorum of validators.

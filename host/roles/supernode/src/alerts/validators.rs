@@ -16,6 +16,8 @@ use crate::statements::AuditReports;
 
 /// Within this time after a validator has connected, it has reported its self-checks, and the others have tried it again.
 const CHECKED_WITHIN: Duration = Duration::from_secs(20);
+/// Within this time, a validator has connected again after its restart, or after that of this super.
+pub(super) const RETURNS_WITHIN: Duration = Duration::from_secs(60);
 
 pub(super) struct ValidatorReadings<'a> {
     /// The validators that are connected, with their self-checks.
@@ -106,41 +108,61 @@ pub(super) fn missing(health: &Health) -> Answer<MissingValidators<'_>> {
     })
 }
 
-/// A validator runs and reaches this super, but others cannot reach it.
+/// A validator runs and reaches this super, but others cannot reach it, or it reaches none of them.
 pub(super) struct UnreachableValidator<'a> {
     pub validator: &'a Validator,
-    /// The display names of those others.
+    /// The display names of those that cannot reach it; empty if only its own calls fail.
     pub callers: Vec<String>,
 }
 
 pub(super) fn unreachable(health: &Health) -> Answers<UnreachableValidator<'_>> {
+    let running = health.self_checks.iter().filter(|(_, checks)| has_run_for(checks.as_ref(), CHECKED_WITHIN)).count();
+    let has_all_reports = !awaits_report(health);
+
     let mut all = Answers::default();
     for (validator, own) in &health.self_checks {
-        let mut callers = Vec::new();
-        let mut lacks_report = false;
-        for (caller, checks) in health.self_checks.iter().filter(|(caller, _)| caller.node != validator.node) {
-            match checks {
-                Some(SelfChecks { unreachable: Some(peers), .. }) if peers.contains(&validator.node) => {
-                    callers.push(caller.display_name());
-                }
-                Some(SelfChecks { unreachable: None, connected_for, .. }) => {
-                    lacks_report |= *connected_for < CHECKED_WITHIN
-                }
-                Some(_) => {}
-                None => lacks_report = true,
-            }
-        }
+        // A validator that reaches nobody says nothing against the others, which may be healthy.
+        let is_isolated = reaches_nobody(health, validator, own.as_ref());
+        let callers = health.self_checks.iter().filter(|(caller, checks)| {
+            caller.node != validator.node
+                && fails_to_reach(checks.as_ref(), validator)
+                && (is_isolated || !reaches_nobody(health, caller, checks.as_ref()))
+        });
+        let callers: Vec<String> = callers.map(|(caller, _)| caller.display_name()).collect();
 
-        // The others also report a validator that is down, or has just returned. Another alert names that one.
-        let has_been_running = own.as_ref().is_some_and(|own| own.connected_for >= CHECKED_WITHIN);
-        let answer = if has_been_running && !callers.is_empty() {
+        // Calls also fail if a validator is down, or has just returned. Another alert names that one.
+        let has_cause = !callers.is_empty() || (is_isolated && running > 1);
+        let answer = if has_cause && has_run_for(own.as_ref(), CHECKED_WITHIN) {
             Answer::Present(UnreachableValidator { validator, callers })
         } else {
-            Answer::absent_if(callers.is_empty() && !lacks_report)
+            Answer::absent_if(has_all_reports && callers.is_empty() && !is_isolated)
         };
         all.add_node(validator.node, validator.display_name(), answer);
     }
     all
+}
+
+fn has_run_for(checks: Option<&SelfChecks>, time: Duration) -> bool {
+    checks.is_some_and(|checks| checks.connected_for >= time)
+}
+
+fn fails_to_reach(checks: Option<&SelfChecks>, peer: &Validator) -> bool {
+    checks.and_then(|checks| checks.unreachable.as_ref()).is_some_and(|peers| peers.contains(&peer.node))
+}
+
+/// With only one other validator, nothing shows which of the two is at fault.
+fn reaches_nobody(health: &Health, caller: &Validator, checks: Option<&SelfChecks>) -> bool {
+    let mut others = health.self_checks.iter().filter(|(peer, _)| peer.node != caller.node);
+    health.self_checks.len() > 2 && others.all(|(peer, _)| fails_to_reach(checks, peer))
+}
+
+/// Whether a validator is about to report whom it reaches. One that stays away must not keep the alerts of others open.
+fn awaits_report(health: &Health) -> bool {
+    let has_waited = health.self_checks.iter().any(|(_, checks)| has_run_for(checks.as_ref(), RETURNS_WITHIN));
+    health.self_checks.iter().any(|(validator, checks)| match checks {
+        Some(checks) => checks.unreachable.is_none() && checks.connected_for < CHECKED_WITHIN,
+        None => !has_waited || health.recent_validators.contains(&validator.node),
+    })
 }
 
 /// The file of records of this validator was deleted or replaced.
@@ -244,6 +266,37 @@ mod tests {
         assert_eq!(summaries(Some((60, &[]))), ["the validator v3 runs, but v1, v2 cannot reach it at host:3"]);
         assert_eq!(summaries(None), [""; 0], "it is down");
         assert_eq!(summaries(Some((3, &[]))), [""; 0], "it has just returned");
+    }
+
+    #[test]
+    fn a_validator_that_reaches_nobody_gets_the_only_alert() {
+        let summaries = |of_others: &[u8]| {
+            let self_checks = vec![
+                validator(1, Some((60, of_others))),
+                validator(2, Some((60, of_others))),
+                validator(3, Some((60, &[1, 2]))),
+            ];
+            let alerts = Health { self_checks, ..Health::default() }.alerts();
+            alerts.into_iter().map(|alert| alert.summary).collect::<Vec<_>>()
+        };
+
+        assert_eq!(summaries(&[]), ["the validator v3 runs, but it cannot reach any other validator"]);
+        assert_eq!(summaries(&[3]), ["the validator v3 runs, but v1, v2 cannot reach it at host:3"]);
+    }
+
+    #[test]
+    fn a_disconnected_validator_keeps_the_alert_of_another_open_only_for_a_restart() {
+        let answer = |seconds: u64, recent_validators: BTreeSet<NodeId>| {
+            let self_checks =
+                vec![validator(1, Some((seconds, &[3]))), validator(2, Some((seconds, &[3]))), validator(3, None)];
+            let health = Health { self_checks, recent_validators, ..Health::default() };
+            let answers = unreachable(&health);
+            answers.answer(&NodeId([1; 32]).to_string(), |_| true)
+        };
+
+        assert_eq!(answer(60, BTreeSet::new()), Answer::Absent);
+        assert_eq!(answer(60, BTreeSet::from([NodeId([3; 32])])), Answer::Unknown, "it may be restarting");
+        assert_eq!(answer(30, BTreeSet::new()), Answer::Unknown, "this super has just started");
     }
 
     #[test]

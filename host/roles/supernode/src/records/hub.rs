@@ -198,6 +198,11 @@ impl Hub {
         all.values().copied().collect()
     }
 
+    /// The validators whose last message is younger than `age`.
+    pub(crate) fn heard_within(&self, age: Duration) -> BTreeSet<NodeId> {
+        self.inner.last_messages.lock().iter().filter(|(_, at)| at.elapsed() < age).map(|(node, _)| *node).collect()
+    }
+
     /// Accepts a validator's stream. Returns the welcome message, and the messages that follow it.
     pub async fn attach(
         &self,

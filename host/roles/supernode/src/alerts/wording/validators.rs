@@ -60,13 +60,23 @@ impl Wording for UnreachableValidator<'_> {
     fn alert(&self) -> Alert {
         let name = self.validator.display_name();
         let address = &self.validator.address;
-        let summary =
-            format!("the validator {name} runs, but {} cannot reach it at {address}", self.callers.join(", "));
+        let (what, otherwise) = if self.callers.is_empty() {
+            (
+                "it cannot reach any other validator".to_owned(),
+                "the validator cannot resolve their names, or is overloaded",
+            )
+        } else {
+            (
+                format!("{} cannot reach it at {address}", self.callers.join(", ")),
+                "that address is wrong, or the validator is paused or overloaded",
+            )
+        };
+        let summary = format!("the validator {name} runs, but {what}");
         let hint = hint![
             "check the firewalls and routes between them, because validators collect each other's signatures. ",
             Action::from(Doctor).on(Machine::Validator),
-            " on a validator shows which others it cannot reach. If the network is fine, that address is wrong, or the \
-             validator is paused or overloaded"
+            " on a validator shows which others it cannot reach. If the network is fine, ",
+            otherwise
         ];
         AlertCode::ValidatorUnreachable.alert(summary, hint).label("name", name)
     }
