@@ -71,7 +71,9 @@ pub(crate) async fn watch_peers(
     let mut watch = PeerWatch::default();
     loop {
         tokio::time::sleep(PROBE_INTERVAL).await;
-        let Some((peers, quorum)) = signer.peers() else { continue };
+        // A validator that was removed from the set needs no peers, so its alert ends.
+        let peers = signer.peers().or_else(|| watch.has_result.then(|| (Vec::new(), 0)));
+        let Some((peers, quorum)) = peers else { continue };
 
         let probes: Vec<_> =
             peers.iter().map(|peer| connections.is_reachable(peer.node, &peer.address, PROBE_TIMEOUT)).collect();
@@ -132,6 +134,8 @@ mod tests {
             answer
         };
         assert_eq!(alert("x.."), Answer::Absent);
+        let removed = PeerWatch::default().update(Vec::new(), 0);
+        assert_eq!(quorum_unreachable(removed.as_ref()), Answer::Absent);
 
         let Alert { summary, hint, .. } = alert("x.x").facts().unwrap();
         assert!(summary.starts_with("this validator cannot reach v1 at host:1, v3 at host:3,"), "{summary}");
