@@ -68,7 +68,6 @@ actions! {
     CheckNode Any "nodes check |{node}" "POST /v1/nodes/{node}/check";
     CheckUrl Any "check {url}" "";
     Explain Any "explain {node}" "GET /v1/nodes/{node}/explain";
-    LiftBans Any "bans lift" "POST /v1/bans/lift";
     ListNodes Any "nodes" "GET /v1/nodes";
     ListOutages Any "outages" "GET /v1/outages";
     ListRounds Any "rounds" "GET /v1/rounds";
@@ -173,8 +172,6 @@ actions! {
     ListFailingGroup Any "nodes --state not_up --label {label}={value}" "GET /v1/nodes?state=not_up";
     ListFailingNodes Any "nodes --state not_up" "GET /v1/nodes?state=not_up";
     ListRestoreLosses Any "cluster confirm-restore --dry-run" "GET /v1/cluster/restore";
-    RemoveLostValidator Any "validators remove {node}" "DELETE /v1/validators/{node}";
-    RenewAdminToken Any "operators add {name} --role admin" "POST /v1/operators";
     ReplaceWithBackup Super "cluster restore {file} --replace" "";
     RestoreComponentFile ThisNode "policy restore-file {slot}" "";
     RetryAllBatches Any "record retry --all" "POST /v1/records/retry";

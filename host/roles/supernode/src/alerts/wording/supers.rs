@@ -285,7 +285,7 @@ impl Wording for ExpiringToken {
         let hint = hint![
             ListOperators,
             " shows whose it is. An admin renews their own token with ",
-            RenewAdminToken,
+            AddOperator.of(["NAME", "admin"]),
             "; for another operator, revoke the name, and add it again if it is still needed"
         ];
         graded(AlertCode::TokenExpiring.alert(summary, hint), self.has_expired)

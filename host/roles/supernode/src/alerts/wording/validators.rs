@@ -29,7 +29,7 @@ impl Wording for MissingValidators<'_> {
             "if they are down, start them. If they run, ",
             Action::from(Doctor).on(Machine::Validator),
             " on them shows whether the network is at fault. Only one that is lost for good needs ",
-            RemoveLostValidator,
+            RemoveValidator.in_full(),
             "; ",
             ListValidators,
             " shows all"
