@@ -96,7 +96,7 @@ const ACTION_SCREENS = {
   show_policy_status: ["Policies", "policies"],
   show_statements: ["Statements", "statements"],
 };
-const MACHINES = { this_node: "this node", member: "the node", owner: "the owner key", super: "a super", validator: "a validator" };
+const MACHINES = { this_node: "the node that reports this", member: "the node", owner: "the owner key", super: "a super", validator: "a validator" };
 
 /** An action as a link, or else as a command for its machine. */
 function actionText({ kind, machine, machine_name, command, route }) {
