@@ -116,6 +116,14 @@
       await change({ fields: { notice: "All is well" }, rival, replaced: "before: Fire drill", result: "The page is changed" });
     },
 
+    async previewWithoutTag() {
+      const { readCondition, send } = await import("./console/lib/api.js");
+      const condition = { ...(await readCondition("v1/page")), tag: null };
+      await ask("PUT", "v1/page", { notice: "Second drill" });
+      const answer = await send("PUT", "v1/page", { notice: "Stale", reason: REASON }, { condition }).catch((error) => error);
+      ensure(answer.code === "changed", "a stale preview without a tag is applied");
+    },
+
     async invitations() {
       await open("invitations", "Invite");
       ensure(!(await type("class", "4294967296")).checkValidity(), "a class that is too large is accepted");

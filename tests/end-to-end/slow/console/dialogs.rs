@@ -26,7 +26,8 @@ fn every_dialog_shows_its_result_and_refuses_a_stale_preview() {
     let inputs = json!({ "rivalToken": rival, "deputyToken": deputy, "strangerKey": stranger.trim() });
     tab.0.evaluate(&format!("window.steps = ({})({inputs}), true", include_str!("dialogs.js"))).unwrap();
 
-    walk(&mut tab, "page invitations operators endpoints maintenance payouts settings policies faults bans");
+    walk(&mut tab, "page previewWithoutTag invitations operators endpoints");
+    walk(&mut tab, "maintenance payouts settings policies faults bans");
     as_owner(&["object", "--reason", "it was up"]);
     walk(&mut tab, "objections expulsions lostAnswer typedConfig");
     tab.sign_in(&rival);

@@ -97,6 +97,13 @@ export async function readCondition(path, select = (data) => data) {
   return { data, shown: await select(data), tag: response.headers.get("etag"), readAgain: () => readCondition(path, select) };
 }
 
+/** Returns the current tag. Fails with the code `changed` if the preview would show something else. */
+async function recheck(condition) {
+  const latest = await condition.readAgain();
+  if (JSON.stringify(latest.shown) === JSON.stringify(condition.shown)) return latest.tag;
+  throw new Problem({ code: "changed", detail: "The cluster changed after this preview" });
+}
+
 /**
  * Sends JSON. A request that is repeated with the same `key` takes effect once.
  *
@@ -104,7 +111,8 @@ export async function readCondition(path, select = (data) => data) {
  * tag, which covers more than that. So the request is repeated with the current tag while the preview is still true.
  */
 export async function send(method, path, body, { key, condition } = {}) {
-  let tag = condition?.tag;
+  // A super of the previous release has fewer tags, and a proxy can remove them.
+  let tag = condition && (condition.tag ?? (await recheck(condition)));
   for (let attempt = 1; ; attempt++) {
     const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }), ...(tag && { "if-match": tag }) };
     try {
@@ -114,9 +122,8 @@ export async function send(method, path, body, { key, condition } = {}) {
       const isTagRefused = tag && ["changed", "bad_if_match"].includes(error.code);
       if (!isTagRefused || attempt === MAX_ATTEMPTS) throw error;
 
-      const latest = await condition.readAgain();
-      if (JSON.stringify(latest.shown) !== JSON.stringify(condition.shown)) throw new Problem({ code: "changed", detail: error.message });
-      tag = error.code === "changed" ? latest.tag : null;
+      const latestTag = await recheck(condition);
+      tag = error.code === "changed" ? latestTag : null;
     }
   }
 }
