@@ -261,6 +261,15 @@
         return plainFetch(url, options).then(() => Promise.reject(new TypeError("the line is cut")));
       };
       reason.form.requestSubmit();
+      await find("dialog [role=alert]", "The server does not answer");
+
+      window.fetch = async (url, options) => {
+        if (!options.method) return slowFetch(url, options);
+        window.fetch = slowFetch;
+        return Response.json({ code: "busy", detail: "this node is busy" }, { status: 503 });
+      };
+      reason.form.requestSubmit();
+      await find("dialog [role=alert]", "this node is busy");
       await find("dialog [role=alert]", "The change may have been made");
       reason.form.requestSubmit();
       const token = (await find(".secret code")).textContent;

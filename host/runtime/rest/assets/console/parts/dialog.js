@@ -1,7 +1,7 @@
 // The steps of every change by an operator: preview, reason, confirmation.
 
 import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
-import { Problem, createKey } from "../lib/api.js";
+import { Problem, createKey, token } from "../lib/api.js";
 import { reload } from "../lib/live.js";
 import { hasRole, lackingRoles, session, useRole } from "../lib/session.js";
 import { createStore, useStore } from "../lib/store.js";
@@ -12,9 +12,7 @@ import { SignIn } from "./sign-in.js";
 
 const SIGN_IN = { title: "Sign in" };
 const REASON_LENGTH = 200;
-const STALE = { detail: "The cluster changed after this preview", hint: "Nothing was done. Preview it again." };
-const UNANSWERED_HINT =
-  "The change may have been made. Confirm it again to see its result: it takes effect only once. If you cancel, any new token is lost.";
+const STALE = "The cluster changed after this preview";
 const opened = createStore(null);
 /** Whether a change is in flight. Closing the dialog would not stop it, but would lose its result. */
 const sending = createStore(false);
@@ -72,6 +70,17 @@ function NewSignIn({ who, needs }) {
   </div>`;
 }
 
+/** Stays until the result is known, because a later error says nothing about the attempt that got no answer. */
+function Unanswered({ plan: { isStale, unanswered } }) {
+  function advice() {
+    if (isStale) return "Your earlier attempt may be what has changed the cluster.";
+    // Each token has idempotency keys of its own.
+    if (unanswered.bearer !== token.get()) return "You have signed in again since, so confirming may repeat it. Look at the change log first.";
+    return "Confirm it again to see its result: it takes effect only once. If you cancel, any new token is lost.";
+  }
+  return html`<div role="alert"><${Notice} tone="warn" title="The change may have been made" hint=${advice()} /></div>`;
+}
+
 function Steps({ action }) {
   const [who, isSending] = [useStore(session), useStore(sending)];
   const [plan, setPlan] = useState(null);
@@ -83,6 +92,7 @@ function Steps({ action }) {
   // One key per plan: if an answer is lost, confirming again does not repeat the change.
   const preview = async (values) => setPlan({ ...(await action.preview(values)), values, key: createKey() });
   async function confirm({ reason }) {
+    const bearer = token.get();
     sending.set(true);
     try {
       setResult(await plan.apply(reason?.trim(), plan.key));
@@ -90,9 +100,9 @@ function Steps({ action }) {
     } catch (error) {
       const isStale = error.code === "changed";
       const isUnanswered = !(error instanceof Problem) || ["unreachable", "outcome_unknown"].includes(error.code);
-      setPlan({ ...plan, isStale, mayBeApplied: !isStale && (isUnanswered || plan.mayBeApplied) });
-      if (isStale) throw new Problem(STALE);
-      throw isUnanswered ? new Problem({ detail: error.message, hint: UNANSWERED_HINT }) : error;
+      setPlan({ ...plan, isStale, unanswered: plan.unanswered ?? (isUnanswered ? { bearer } : null) });
+      if (isStale) throw new Problem({ detail: STALE, hint: `${plan.unanswered ? "" : "Nothing was done. "}Preview it again.` });
+      throw isUnanswered ? new Problem({ detail: error.message }) : error;
     } finally {
       sending.set(false);
       reload();
@@ -103,7 +113,7 @@ function Steps({ action }) {
     ? { submit: () => preview(plan.values), label: "Preview again" }
     : { submit: confirm, label: action.confirmLabel ?? action.label, style: action.isHarmful || plan?.isHarmful ? "danger" : "primary", isBinding: true };
   // Another input or reason would be another request.
-  const isFixed = isSending || plan?.mayBeApplied;
+  const isFixed = isSending || Boolean(plan?.unanswered);
   const reason = { label: `Reason, for the ${who.public ? "public " : ""}change log`, maxLength: REASON_LENGTH, ...action.reason };
   // The forms are only hidden, so that they keep what was typed.
   const isAllowed = hasRole(who, action.needs) || isSending;
@@ -123,6 +133,7 @@ function Steps({ action }) {
           onInput=${({ target }) => (typedReason.current = target.value)} />`
         }
         ${action.fields && html`<button type="button" class="link" disabled=${isFixed} onClick=${() => setPlan(null)}>Edit the input</button>`}
+        ${plan.unanswered && html`<${Unanswered} plan=${plan} />`}
       <//>`
       }
     </div>`;
