@@ -138,7 +138,7 @@
 
     async operators() {
       await open("operators", "Add");
-      await change({ fields: { name: "olga" }, result: "Copy it now" });
+      await change({ fields: { name: "olga" }, preview: "with your own token", result: "with this token until 2" });
 
       await addOperator("first", "1");
       await open("operators", "[title='Revoke the token of deputy']");

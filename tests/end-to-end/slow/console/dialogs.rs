@@ -12,8 +12,9 @@ fn every_dialog_shows_its_result_and_refuses_a_stale_preview() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), LENIENT);
     let followers = start_followers(&site, folder.path(), 2);
-    let [ada, rival, deputy] = ["ada", "rival", "deputy"]
-        .map(|name| site.run_ok(&["operators", "add", name, "--role", "admin"]).trim().to_owned());
+    let [ada, rival, deputy] = ["ada", "rival", "deputy"].map(|name| {
+        site.run_ok(&["operators", "add", name, "--role", "admin", "--valid-for", "90d"]).trim().to_owned()
+    });
     site.run_ok(&["key", "new", "stranger.key"]);
     let stranger = site.run_ok(&["key", "show", "stranger.key"]);
     let as_owner =

@@ -164,16 +164,19 @@ export const addOperator = {
     }
 
     const { token, digest } = createOperatorToken();
+    const ownEndMs = session.get().expires_ms;
     const facts = {
       Name: name,
       Role: `${role}: ${ROLE_RIGHTS[role]}`,
       Valid: validMs ? `for ${exactDuration(validMs)}` : "until it is revoked",
+      "Ends at the latest": ownEndMs ? `${time(ownEndMs)}, with your own token` : null,
     };
     return {
       effect: html`<${Facts} of=${facts} />`,
       async apply(reason, key) {
-        await send("POST", "v1/operators", { name, role, digest, valid_ms: validMs, reason }, { key });
-        return { text: `${name} can sign in with this token.`, more: secretView(token, "It is valid on all supers.") };
+        const added = await send("POST", "v1/operators", { name, role, digest, valid_ms: validMs, reason }, { key });
+        const until = added.expires_ms ? time(added.expires_ms) : "it is revoked";
+        return { text: `${name} can sign in with this token until ${until}.`, more: secretView(token, "It is valid on all supers.") };
       },
     };
   },
