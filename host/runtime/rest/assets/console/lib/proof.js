@@ -122,7 +122,7 @@ function checkSignatures({ record }) {
 const NO_KEYS = "The validators' keys are not available, so the signers are unknown.";
 
 /** The keys neither confirm nor refute a signature, because they may be older. */
-class OldKeys extends Error {}
+export class OldKeys extends Error {}
 
 const isWithin = (span, number) =>
   span != null && span.first <= number && (number <= span.last || span.last === Number.MAX_SAFE_INTEGER);

@@ -2,7 +2,7 @@
 
 import { html } from "../vendor/preact.js";
 import { NONE, capitalize, compareTexts, nodeName, number, time } from "../lib/format.js";
-import { findSet } from "../lib/proof.js";
+import { OldKeys, findSet } from "../lib/proof.js";
 import { useResource } from "../lib/resource.js";
 import { alertNotices } from "../parts/attention.js";
 import { Card, Facts, Failure, Loaded, Notice, Page, code, empty, nodeLink } from "../parts/basics.js";
@@ -24,9 +24,15 @@ function problemOf(statement, directory) {
     findSet(statement, directory);
     return null;
   } catch (error) {
-    return error.message;
+    return error;
   }
 }
+
+/** The keys are read less often than the statement, so they can lack a new set for a moment. */
+const problemNotice = (problem) =>
+  problem instanceof OldKeys
+    ? html`<${Notice} tone="warn" title="The latest statement is not confirmed" hint=${problem.message} />`
+    : html`<${Notice} tone="bad" title="The latest statement is invalid" hint="${problem.message} Wait for the next statement." />`;
 
 function Content({ latest, next_round: next, off_reason: offReason, quorum, round, validators }) {
   const keys = useResource(latest ? "v1/validators/keys" : null, { gapMs: 5_000 });
@@ -42,7 +48,7 @@ function Content({ latest, next_round: next, off_reason: offReason, quorum, roun
   const schedule = next && html`<span class="muted">next in round ${next}; the last settled one is ${round}</span>`;
   return html`
     ${offReason && html`<${Notice} tone="info" title="This cluster makes no statements" hint=${`${capitalize(offReason)}.`} />`}
-    ${problem && html`<${Notice} tone="bad" title="The latest statement is invalid" hint="${problem} Wait for the next statement." />`}
+    ${problem && problemNotice(problem)}
     <${Failure} error=${keys.error} />
     <${Card} title="Latest statement" actions=${schedule}>
       ${latest ? html`<${Facts} of=${facts} />` : empty("No statement has been signed yet.")}
