@@ -99,10 +99,11 @@ fn earnings_and_outages_continue_across_midnight() {
     }
 }
 
-/// Starts a cluster whose clocks are `evening_s` before tomorrow's midnight. Returns false if its set-up took longer.
+/// Starts a cluster whose clocks are `evening_s` before a later midnight. Returns false if its set-up took longer.
 fn cross_midnight(tab: &mut Tab, evening_s: u64) -> bool {
     let now_s = UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let midnight_s = (now_s / DAY_S + 2) * DAY_S;
+    // The console omits today's date, and the browser's own day can end during the test.
+    let midnight_s = (now_s / DAY_S + 3) * DAY_S;
     let start = |site: &Site| start_ahead(site, midnight_s - evening_s - now_s);
     let folder = tempfile::tempdir().unwrap();
     let (supers, _running) = start_group_with(folder.path(), LENIENT, start);
