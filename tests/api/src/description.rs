@@ -265,6 +265,7 @@ fn pattern(place: Place<'_>, name: &str) -> Option<&'static str> {
         ) => DIGEST,
         (Place::Field(_), "owner" | "new_key" | "next_key" | "former_key" | "successor" | "super") => KEY,
         (Place::Field("KeyView" | "FormerKey" | "ApproverKey" | "ApproverView" | "Identity"), "key") => KEY,
+        (Place::Field("SetConflict"), "known" | "saved") => KEY,
         (Place::Field("SetEntry"), "keys") | (Place::Field("PermitView"), "used_by") => KEY,
         (Place::Field(_), "cluster" | "ancestors") => CLUSTER,
         (Place::Field(_), _) => return None,

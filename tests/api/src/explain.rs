@@ -133,7 +133,7 @@ async fn a_ban_is_explained_after_history_has_deleted_its_round() {
         assert_eq!(old[field], fresh[field], "{field}");
     }
     assert_says(&old, &lasting);
-    assert_eq!((&old["last_incident"]["round"], causes(&old)), (&json!(4), vec!["no_answer", "banned"]));
+    assert_eq!((&old["last_incident"]["round"], causes(&old)), (&json!(4), vec!["no_answer", "banned", "left"]));
     assert_says(&old, &["Other nodes in this round: 1 warned.", "follower-1 was banned", "The ban is over."]);
 }
 

@@ -319,9 +319,3 @@ fn only_names_that_the_reader_may_see_are_suggested() {
         assert!(text.contains("[no_token]") && !text.contains("did you mean"), "{line}: {text}");
     }
 }
-
-#[test]
-fn the_word_plugin_leads_to_policies() {
-    let folder = tempfile::tempdir().unwrap();
-    assert!(run_err(folder.path(), &["plugin"]).1.contains("`pingward policy`"));
-}

@@ -48,7 +48,7 @@ actions! {
     DeclarePublic Any "--declare-public" "field declare_public";
     Force Any "--force" "?force=true";
     ForNode Any "--node {node}" "";
-    ForOwner Any "--owner" "?owner=KEY";
+    ForOwner Any "--owner {key}" "?owner=KEY";
     OwnerKey Any "--owner-key {file}" "";
     ReadLocal Any "--read local" "?read=local";
     ToWallets Any "--to-wallets" "?to_wallets=true";

@@ -50,6 +50,7 @@ use tokio::task::JoinError;
 use crate::group::{Group, GroupError};
 
 pub use config_file::ReloadResult;
+pub use credentials::CREDENTIAL_CHECK;
 pub use file_alerts::FileAlerts;
 pub use staging::{ProposalResult, Scheduled, Staged};
 pub use verdict::{Assessment, Candidate};

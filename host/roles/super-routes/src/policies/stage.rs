@@ -37,7 +37,7 @@ use rest::store_failed;
 use serde::Deserialize;
 use serde_json::json;
 use supernode::checks::trial::TrialResult;
-use supernode::policy_manager::{Assessment, Candidate, Staged};
+use supernode::policy_manager::{Assessment, CREDENTIAL_CHECK, Candidate, Staged};
 use supernode::shadow;
 use utoipa::{IntoParams, ToSchema};
 
@@ -509,6 +509,9 @@ fn not_admitted(findings: &Findings) -> Problem {
     let detail = first.map_or_else(String::new, |finding| format!("{}: {}", finding.check, finding.message));
     let problem = Problem::new(Code::NotAdmitted, detail).with("findings", finding_rows);
     match first {
+        Some(finding) if finding.check == CREDENTIAL_CHECK => {
+            problem.hint(hint![finding.hint.clone(), hint!["; for that, add ", ActionKind::DeclarePublic]])
+        }
         Some(finding) => problem.hint(finding.hint.clone()),
         None => problem,
     }

@@ -7,7 +7,8 @@ use policy::{Admitted, Finding};
 
 use super::{PolicyError, PolicyManager, sample_request};
 
-const CHECK: &str = "credential";
+/// The admission check that a request can waive by declaring its config public.
+pub const CREDENTIAL_CHECK: &str = "credential";
 
 impl PolicyManager {
     /// Why this check must not be stored. Alerts and logs repeat the finding, so it quotes no value.
@@ -20,7 +21,7 @@ impl PolicyManager {
         let Some(request) = sample_request(check.policy.clone(), config).await else {
             let message = "the check has built no request, so its headers cannot be examined".into();
             let hint = "try it with `pingward check URL`, and stage it again".into();
-            return Ok(Some(Finding { check: CHECK, message, hint }));
+            return Ok(Some(Finding { check: "request", message, hint }));
         };
         let found = request.credentials();
         if found.is_empty() {
@@ -30,12 +31,11 @@ impl PolicyManager {
         let published = self.published_credentials(limits).await?;
         let Some(new) = found.iter().find(|credential| !published.contains(credential)) else { return Ok(None) };
         Ok(Some(Finding {
-            check: CHECK,
+            check: CREDENTIAL_CHECK,
             message: format!("{new} seems to contain a credential, and would become public"),
             hint: format!(
                 "write {PLACEHOLDER} in place of the credential, and put that into each super's `checks.secret_file`; if \
-                 the value is no secret, stage the policy on a running cluster with `--declare-public`, before a config \
-                 file names it"
+                 the value is no secret, declare it public when you stage the policy, before a config file names it"
             ),
         }))
     }
