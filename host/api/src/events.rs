@@ -1,10 +1,15 @@
 //! The kinds of events, and the data of those that are not a [`view`](crate::view).
 
 use kernel::points::payout::Payout;
+use kernel::policies::interface::Slot;
+use kernel::round::Presence;
+use kernel::{Digest, NodeId, PolicyEventKind, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::action::Hint;
+use crate::kinds::RecordEventKind;
+use crate::typed::Typed;
 use crate::view::{MemberChecks, RecordRange, StateView};
 
 kernel::named_enum! {
@@ -57,9 +62,11 @@ pub struct OwnRoundEvent {
     #[serde(flatten)]
     pub state: StateView,
     /// `up` or `down`; null if it did not serve, and has an excuse.
-    pub presence: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub presence: Option<Typed<Presence>>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
-    pub standing: String,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// Why it has its standing.
     pub reason: Option<String>,
     /// Points earned and not claimed yet.
@@ -80,7 +87,8 @@ pub struct WarningEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// Public key of the member that is missing.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The last round that it missed.
@@ -95,7 +103,8 @@ pub struct ClaimEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// Public key of the member that claimed.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `paid` or `overclaim`.
@@ -140,7 +149,8 @@ pub struct RecordEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// `sealed`, `stuck` or `validators`.
-    pub what: String,
+    #[schema(value_type = String)]
+    pub what: Typed<RecordEventKind>,
     /// Number of the batch; for `sealed` and `stuck`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub batch: Option<u64>,
@@ -177,13 +187,16 @@ pub struct PolicyEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// `reward`, `ban`, `signing` or `check`.
-    pub slot: String,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// Digest of the policy; null if the slot is neutral.
-    pub policy: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub policy: Option<Typed<Digest>>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// What happened, such as `staged`, `approved`, `ready`, `scheduled`, `active`, `returned`, `fault` or `held`.
-    pub what: String,
+    #[schema(value_type = String)]
+    pub what: Typed<PolicyEventKind>,
     /// The round from which it applies, or in which it happened; null if the node does not know it.
     pub round: Option<u64>,
     /// Details for people; can be empty.
@@ -213,9 +226,11 @@ pub struct ShadowEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// `reward` or `ban`.
-    pub slot: String,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// Digest of the shadow policy.
-    pub policy: String,
+    #[schema(value_type = String)]
+    pub policy: Typed<Digest>,
     /// The round.
     pub round: u64,
     /// Number of members that got different points in the simulation.
@@ -238,7 +253,8 @@ pub struct LeaderEvent {
     /// The Raft term.
     pub term: u64,
     /// Public key of the leader.
-    pub leader: String,
+    #[schema(value_type = String)]
+    pub leader: Typed<NodeId>,
 }
 
 /// A warning that several rounds in a row were suspect.

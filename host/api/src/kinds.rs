@@ -1,6 +1,9 @@
 //! The values of fields that name a kind or a state, where the kernel has no enum for them.
 
 use kernel::named_enum;
+use kernel::round::facts::{Condition, Observation, RoundFacts};
+
+use crate::view::CauseKind;
 
 /// The event that tells a reader of a stream that it has missed others.
 pub const LAGGED: &str = "lagged";
@@ -107,5 +110,90 @@ named_enum! {
         OtherOwner = "other_owner",
         Requested = "requested",
         ChangedRows = "changed_rows",
+    }
+}
+
+named_enum! {
+    /// How a member was seen in one of the rounds up to the explained one.
+    pub enum RecentRound {
+        Up = "up",
+        Down = "down",
+        FailedCheck = "failed",
+        Doubtful = "suspect",
+        Maintenance = "maintenance",
+        Unknown = "unknown",
+        /// Not in the queue.
+        Out = "out",
+    }
+}
+
+impl RecentRound {
+    /// The mark of a round in which the member was in the queue.
+    pub fn of(facts: RoundFacts) -> Self {
+        match facts.condition {
+            Condition::Up => Self::Up,
+            Condition::Down if facts.observation == Observation::FailedCheck => Self::FailedCheck,
+            Condition::Down => Self::Down,
+            Condition::Doubtful => Self::Doubtful,
+            Condition::Maintenance => Self::Maintenance,
+            Condition::Unobserved => Self::Unknown,
+            Condition::Out => Self::Out,
+        }
+    }
+}
+
+named_enum! {
+    /// The `cause` of a piece of advice.
+    pub enum AdviceCause {
+        NoConnection = "no_connection",
+        NoAnswer = "no_answer",
+        LateAnswer = "late_answer",
+        InvalidMessages = "invalid_messages",
+        FailedCheck = "failed_check",
+        Silent = "silent",
+        Stopped = "stopped",
+        Banned = "banned",
+        Outdated = "outdated",
+        RunsAgain = "runs_again",
+        Unknown = "unknown",
+        Unjudged = "unjudged",
+        Unchecked = "unchecked",
+        Left = "left",
+        Refused = "refused",
+        Policy = "policy",
+        Operator = "operator",
+        OutOfTurn = "out_of_turn",
+        Recovering = "recovering",
+        Probation = "probation",
+        Expelled = "expelled",
+        Retired = "retired",
+        Maintenance = "maintenance",
+        Objection = "objection",
+        Object = "object",
+        Incident = "incident",
+        EarlierBan = "earlier_ban",
+        PayoutAddress = "payout_address",
+        Dropped = "dropped",
+        ChecksOff = "checks_off",
+        Unclaimed = "unclaimed",
+        Verify = "verify",
+    }
+}
+
+impl From<CauseKind> for AdviceCause {
+    fn from(kind: CauseKind) -> Self {
+        match kind {
+            CauseKind::NoConnection => Self::NoConnection,
+            CauseKind::NoAnswer => Self::NoAnswer,
+            CauseKind::LateAnswer => Self::LateAnswer,
+            CauseKind::InvalidMessages => Self::InvalidMessages,
+            CauseKind::FailedCheck => Self::FailedCheck,
+            CauseKind::Silent => Self::Silent,
+            CauseKind::Stopped => Self::Stopped,
+            CauseKind::Banned => Self::Banned,
+            CauseKind::Outdated => Self::Outdated,
+            CauseKind::RunsAgain => Self::RunsAgain,
+            CauseKind::Unknown => Self::Unknown,
+        }
     }
 }

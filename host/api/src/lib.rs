@@ -1,6 +1,7 @@
 //! The JSON that clients see. Nodes write these types, and the command line reads them.
 //!
 //! - [`view`] has the bodies of responses, converted from the types of the kernel.
+//! - [`typed`] has the type of the keys, digests and kinds in them, and [`kinds`] the kinds that the kernel lacks.
 //! - [`request`] has the bodies of an operator's requests, and [`payload`] the requests that owners sign.
 //! - [`problem`] has the errors, with one table of all codes.
 //! - [`action`] has the steps that hints suggest, with one table of their commands and routes.
@@ -34,4 +35,5 @@ pub mod request;
 pub mod saved_keys;
 pub mod sorting;
 pub mod text;
+pub mod typed;
 pub mod view;

@@ -8,6 +8,8 @@ use crate::problem::{Code, Problem};
 use crate::text::sort_text;
 use crate::view::{NodeView, Percent};
 
+use kernel::Standing;
+
 /// All standings, from the best to the worst.
 pub const STANDINGS: [&str; 5] = ["good", "probation", "warned", "suspended", "banned"];
 
@@ -54,13 +56,13 @@ impl SortValue {
     }
 
     /// Sorts members from the best standing to the worst. The arguments are the fields of [`NodeView`] with these names.
-    pub fn of_standing(standing: &str, banned: bool, ban_ended: bool) -> Option<Self> {
+    pub fn of_standing(standing: Standing, banned: bool, ban_ended: bool) -> Option<Self> {
         let standing = match (banned, ban_ended) {
-            (true, _) => "banned",
-            (false, true) => "probation",
+            (true, _) => Standing::Banned,
+            (false, true) => Standing::Probation,
             (false, false) => standing,
         };
-        STANDINGS.iter().position(|known| *known == standing).map(|rank| Self::Number(rank as u64))
+        STANDINGS.iter().position(|known| *known == standing.name()).map(|rank| Self::Number(rank as u64))
     }
 
     /// Sorts the connected nodes by name, and then the others.
@@ -129,7 +131,7 @@ impl NodeField {
         match self {
             Self::Name => SortValue::of_name(name),
             Self::Role => Some(SortValue::Text(node.role.to_string())),
-            Self::Standing => SortValue::of_standing(node.standing.as_deref()?, node.banned, node.ban_ended),
+            Self::Standing => SortValue::of_standing(node.standing.as_ref()?.known()?, node.banned, node.ban_ended),
             Self::Connected => Some(SortValue::Number(node.connected.into())),
             Self::ConnectedFirst => Some(SortValue::connected_first(node.connected, name)),
             Self::JoinedRound => node.joined_round.map(SortValue::Number),

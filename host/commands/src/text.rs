@@ -15,6 +15,7 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::sync::OnceLock;
 
 pub use api::text::{capture_hint, format_utc};
+use api::typed::Typed;
 pub use kernel::base::format::{format_duration, pluralize, rounds};
 use kernel::base::plain;
 use rustix::fs::{OFlags, fcntl_getfl};
@@ -193,6 +194,12 @@ macro_rules! shown_as_it_is {
 
 shown_as_it_is!(String, Cow<'_, str>, u8, u16, u32, u64, usize, i64);
 
+impl<T> Field for Typed<T> {
+    fn text(&self) -> String {
+        self.to_string()
+    }
+}
+
 impl Field for bool {
     fn text(&self) -> String {
         if *self { "yes" } else { "no" }.into()
@@ -270,6 +277,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_kind_of_a_later_release_is_printed_like_any_text_of_an_answer() {
+        let sent = "resting\u{1b}[2J\nnow";
+        let standing: Typed<kernel::Standing> = serde_json::from_value(json!(sent)).unwrap();
+
+        let printed = field(&standing);
+        assert_eq!(printed, field(&sent.to_owned()));
+        assert!(printed.starts_with("resting") && !printed.contains(char::is_control), "{printed:?}");
+    }
 
     #[test]
     fn an_error_of_the_last_bytes_is_reported() {

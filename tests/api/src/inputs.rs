@@ -31,7 +31,7 @@ async fn inputs_and_answers_of_a_policy_are_rebuilt() {
     for round in [without_absence, first, second, third] {
         let view = inputs(&rig, round, "").await;
         let round_view = rig.read(&format!("/v1/rounds/{round}")).await;
-        assert_eq!(Value::from(view.input.clone()), recorded(&round_view, "ban"));
+        assert_eq!(Value::from(view.input.as_str()), recorded(&round_view, "ban"));
         assert_eq!((view.round, view.population, view.engine.as_str()), (round.0, view.members.len(), "native"));
         assert!(view.fault.is_none() && view.config == json!({ "level": 3 }), "{view:?}");
         let answer = rig.operate("GET", &format!("/v1/rounds/{round}/inputs?slot=reward"), &json!({})).await;

@@ -316,7 +316,7 @@ async fn a_filtered_page_reads_a_limited_number_of_rows_and_has_a_next() {
         loop {
             let page = rig.group.read(|state| page(state, &query, &observations, seek, 1_000, 2));
             assert!(page.nodes.len() <= 3, "two rows and the super");
-            seen.extend(page.nodes.into_iter().map(|node| node.node));
+            seen.extend(page.nodes.into_iter().map(|node| node.node.known().unwrap()));
             pages += 1;
             let Some(next) = page.links.next else { break };
             assert_eq!(page.links.previous.is_some(), seek.is_some(), "an empty page also leads back");

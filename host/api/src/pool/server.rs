@@ -10,6 +10,7 @@ use kernel::checks::service::{Host, NAME_BYTES, Service, ServiceError, Spelling}
 use kernel::members::labels::{WEIGHT, parse_weight};
 
 use super::{HOST, URL, url};
+use crate::typed::Typed;
 use crate::view::{EndpointOrigin, PoolEntryView, PoolView};
 
 /// An entry of the pool whose values are safe in a file.
@@ -52,10 +53,10 @@ impl Server {
         let spelling =
             entry.url.as_ref().map(|url| Spelling { has_final_slash: url.ends_with('/'), has_final_dot: false });
         Some(Self {
-            node: NodeId::parse(&entry.node).ok()?,
+            node: NodeId::checked(entry.node.known()?.0).ok()?,
             title: title(entry),
-            scheme: match entry.scheme.as_deref() {
-                Some(scheme) => Transport::parse(scheme)?,
+            scheme: match &entry.scheme {
+                Some(scheme) => scheme.known()?,
                 None => check,
             },
             host,
@@ -98,14 +99,12 @@ impl Server {
 /// The member's name if it is safe in a comment, and otherwise the beginning of its key.
 pub fn title(entry: &PoolEntryView) -> String {
     let name = entry.name.clone().filter(|name| name.len() <= NAME_BYTES && is_word(name, b"-.:"));
-    name.unwrap_or_else(|| {
-        NodeId::parse(&entry.node).map_or_else(|_| "?".into(), |node| node.to_string().chars().take(8).collect())
-    })
+    name.unwrap_or_else(|| entry.node.known().map_or_else(|| "?".into(), |node| node.short()))
 }
 
 /// The transport of the pool's check. One of a later release gets the strictest rules.
 pub fn check_transport(pool: &PoolView) -> Transport {
-    pool.transport.as_deref().and_then(Transport::parse).unwrap_or(Transport::Https)
+    pool.transport.as_ref().and_then(Typed::known).unwrap_or(Transport::Https)
 }
 
 /// Reads a DNS name, in any case.
@@ -124,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_url_lacks_its_final_slash_only_if_the_super_says_so_and_no_path_follows() {
-        let node = kernel::members::list::key_of("list", "a").to_string();
+        let node = kernel::members::list::key_of("list", "a").into();
         let entry =
             PoolEntryView { node, host: "a.org".into(), port: 80, path: Some("/x".into()), ..Default::default() };
 

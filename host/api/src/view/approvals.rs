@@ -1,15 +1,15 @@
 //! The approvers of policies, and their approvals, as JSON.
 
-use std::borrow::Cow;
-
 use kernel::policies::PolicyRow;
 use kernel::policies::approval::changes::ChangeRequest;
 use kernel::policies::approval::{Approver, Approvers};
+use kernel::policies::interface::Slot;
 use kernel::{Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::PayoutPreview;
+use crate::typed::Typed;
 
 /// A key that approves policies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -17,12 +17,13 @@ pub struct ApproverView {
     /// Name of the key's holder.
     pub name: String,
     /// Public key, 64 hex digits.
-    pub key: String,
+    #[schema(value_type = String)]
+    pub key: Typed<NodeId>,
 }
 
 impl From<&Approver> for ApproverView {
     fn from(approver: &Approver) -> Self {
-        Self { name: approver.name.clone(), key: approver.key.to_string() }
+        Self { name: approver.name.clone(), key: approver.key.into() }
     }
 }
 
@@ -132,9 +133,11 @@ impl ApprovalsView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyApproved {
     /// Name of the slot.
-    pub slot: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// Digest of the policy.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// Its approvals, including the new ones.

@@ -135,7 +135,7 @@ impl From<CauseKind> for Fault {
 impl Fault {
     /// `None` unless the merged outcome is a failure.
     pub fn of_checks(checks: &MemberChecks) -> Option<Self> {
-        let check = checks.deciding().filter(|check| check.outcome == CheckOutcome::Failed.name())?;
+        let check = checks.deciding().filter(|check| check.outcome == CheckOutcome::Failed)?;
         let verdict = check.reason_code.zip(check.value).map(|(reason, value)| failed_verdict(reason, value));
         Some(Self { kind: CauseKind::FailedCheck, reason: check.text.clone(), verdict })
     }

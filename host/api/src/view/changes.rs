@@ -12,6 +12,8 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{Difference, HistoryLinks, PolicyParts, name_of, non_empty, operator_name};
+use crate::typed::Typed;
+use kernel::policies::interface::Slot;
 use sentences::Sentence;
 
 /// The values of `topic` in a change.
@@ -61,7 +63,8 @@ pub struct ChangeView {
     /// Whether this is only bookkeeping of a super that starts or reads its config file.
     pub routine: bool,
     /// The slot of a change of policies; otherwise null.
-    pub slot: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub slot: Option<Typed<Slot>>,
     /// The first round of the new policy, for an activation or a rollback; otherwise null.
     pub round: Option<u64>,
     /// The name of a payout that was closed or returned; otherwise null.
@@ -82,7 +85,8 @@ pub struct ReplacedPolicy {
     /// The policy's name, from its own description.
     pub name: String,
     /// SHA-256 of the component's bytes.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
     /// The policy's config.
     #[schema(value_type = Object)]
     pub config: Value,
@@ -92,7 +96,8 @@ pub struct ReplacedPolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NamedNode {
     /// The node's current public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The words that stand for the node in the text.
@@ -162,7 +167,7 @@ impl ChangeContext {
             Some(name) => format!("{name} ({})", key.short()),
             None => key.short(),
         };
-        Some(NamedNode { node: latest_key.to_string(), name: name.clone(), label })
+        Some(NamedNode { node: latest_key.into(), name: name.clone(), label })
     }
 
     /// Adds the policies that the state has dropped.
@@ -221,7 +226,7 @@ impl ChangeContext {
         let row = self.policy(&change.from).filter(|_| replaces_policy(subject))?;
         Some(ReplacedPolicy {
             name: row.description.name.clone(),
-            component: row.component.to_string(),
+            component: row.component.into(),
             config: serde_json::from_str(&row.config).unwrap_or_else(|_| Value::String(row.config.clone())),
         })
     }
@@ -290,7 +295,7 @@ impl ChangeView {
                 (Some(PolicyStep::Builtin | PolicyStep::InFile), _)
                     | (Some(PolicyStep::Staged), Some(AuthMethod::File))
             ),
-            slot: slot.map(|slot| slot.name().into()),
+            slot: slot.map(Into::into),
             round: if let Some(PolicyStep::Scheduled { round, .. } | PolicyStep::Returned(round)) = step {
                 Some(round.0)
             } else {

@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use wire::message::{CheckLine, OwnChecks};
 
 use super::{StateView, name_of, non_empty};
+use crate::typed::Typed;
 
 /// One super's check of a member's service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,7 +23,8 @@ pub struct CheckView {
     /// The super's seat; null on a follower.
     pub seat: Option<u8>,
     /// `passed`, `failed`, or `unknown` if the check does not count.
-    pub outcome: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub outcome: Typed<CheckOutcome>,
     /// The reason's code: up to 1,000 from the check component, above that from the super. Null if there is no reason,
     /// and on a follower.
     pub reason_code: Option<u16>,
@@ -43,7 +45,7 @@ impl CheckView {
         Self {
             observer: name.unwrap_or_else(|| format!("seat {}", seat.0)),
             seat: Some(seat.0),
-            outcome: verdict.outcome.name().into(),
+            outcome: verdict.outcome.into(),
             reason_code: Some(verdict.reason).filter(|code| *code != 0),
             reason: HostReason::from_code(verdict.reason).map(|reason| reason.name().into()),
             text: non_empty(&verdict.text(reasons)),
@@ -55,7 +57,7 @@ impl CheckView {
     /// A sentence for the node's owner; `None` unless the check failed.
     pub fn warning(&self) -> Option<String> {
         let text = self.text.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-        (self.outcome == CheckOutcome::Failed.name()).then(|| format!("its service failed the check{text}"))
+        (self.outcome == CheckOutcome::Failed).then(|| format!("its service failed the check{text}"))
     }
 
     /// Outcome, reason and duration in one line, such as `failed: answered 404 (1.2 ms)`.
@@ -70,7 +72,7 @@ impl From<&CheckLine> for CheckView {
     fn from(line: &CheckLine) -> Self {
         Self {
             observer: line.observer.clone(),
-            outcome: line.outcome.name().into(),
+            outcome: line.outcome.into(),
             reason_code: Some(line.reason).filter(|code| *code != 0),
             text: non_empty(&line.text),
             duration_us: Some(line.duration_us).filter(|us| *us > 0),
@@ -88,9 +90,11 @@ pub struct MemberChecks {
     pub spot_ms: Option<u64>,
     /// `enforce` if a failed check made the member down; `observe` if only policies could read the result.
     /// For a listed member, the check decides in both modes.
-    pub mode: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub mode: Typed<CheckMode>,
     /// `passed` if it passed the check of any super, or else `failed` if it failed any, and otherwise `unknown`.
-    pub outcome: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub outcome: Typed<CheckOutcome>,
     /// Whether an enforced failure had an excuse, which the member's explanation names. Null on a follower.
     pub excused: Option<bool>,
     /// The check of each super that the member was connected to. Every super checks a listed member.
@@ -100,7 +104,7 @@ pub struct MemberChecks {
 impl MemberChecks {
     /// Whether a failed check made the member down. That of a listed member does so in any mode.
     pub fn is_enforced(&self, is_listed: bool) -> bool {
-        is_listed || self.mode == CheckMode::Enforce.name()
+        is_listed || self.mode == CheckMode::Enforce
     }
 
     /// Describes the results of the supers. `name` returns the name of the super on a seat.
@@ -116,8 +120,8 @@ impl MemberChecks {
         Self {
             round: round.0,
             spot_ms: None,
-            mode: mode.name().into(),
-            outcome: outcome.name().into(),
+            mode: mode.into(),
+            outcome: outcome.into(),
             excused: Some(is_excused),
             supers,
         }
@@ -163,8 +167,8 @@ impl MemberChecks {
         Self {
             round: round.0,
             spot_ms: None,
-            mode: mode.name().into(),
-            outcome: CheckOutcome::merge(own.lines.iter().map(|line| line.outcome)).name().into(),
+            mode: mode.into(),
+            outcome: CheckOutcome::merge(own.lines.iter().map(|line| line.outcome)).into(),
             excused: None,
             supers: own.lines.iter().map(CheckView::from).collect(),
         }
@@ -177,17 +181,17 @@ impl MemberChecks {
 
     /// The reason of a failed check; `None` unless the merged outcome is a failure.
     pub fn failure(&self) -> Option<&str> {
-        self.deciding().filter(|check| check.outcome == CheckOutcome::Failed.name())?.text.as_deref()
+        self.deciding().filter(|check| check.outcome == CheckOutcome::Failed)?.text.as_deref()
     }
 
     /// A failed check, even if the member has passed at another super.
     pub fn any_failure(&self) -> Option<&CheckView> {
-        self.supers.iter().find(|check| check.outcome == CheckOutcome::Failed.name())
+        self.supers.iter().find(|check| check.outcome == CheckOutcome::Failed)
     }
 
     /// Why no check counts; `None` if one does, or if no super checked the member.
     pub fn unknown_reason(&self) -> Option<&str> {
-        self.deciding().filter(|check| check.outcome == CheckOutcome::Unknown.name())?.text.as_deref()
+        self.deciding().filter(|check| check.outcome == CheckOutcome::Unknown)?.text.as_deref()
     }
 }
 
@@ -195,7 +199,8 @@ impl MemberChecks {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeChecked {
     /// Public key of the member.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// The result.
@@ -215,7 +220,8 @@ pub struct NodeChecked {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RoundChecks {
     /// `observe` or `enforce`.
-    pub mode: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub mode: Typed<CheckMode>,
     /// Number of members that passed the check of a super.
     pub passed: u32,
     /// Number of members that failed a check, and passed none.
@@ -226,7 +232,7 @@ pub struct RoundChecks {
 
 impl From<&CheckCounts> for RoundChecks {
     fn from(&CheckCounts { mode, passed, failed, unknown }: &CheckCounts) -> Self {
-        Self { mode: mode.name().into(), passed, failed, unknown }
+        Self { mode: mode.into(), passed, failed, unknown }
     }
 }
 
@@ -234,7 +240,8 @@ impl From<&CheckCounts> for RoundChecks {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChecksStatus {
     /// `observe` or `enforce`.
-    pub mode: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub mode: Typed<CheckMode>,
     /// Name of the active check component; null if the slot `check` is empty, so that nobody is checked.
     pub policy_name: Option<String>,
     /// The results of the last settled round; null if it had no checks.
@@ -268,7 +275,8 @@ impl From<&Service> for ServiceView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ApprovedEndpoint {
     /// Public key of the member.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// `host:port` with the prefix of paths; null after a withdrawal.
     pub endpoint: Option<String>,
     /// The name for the header `Host` and for TLS; null if there is none.

@@ -2,17 +2,20 @@
 
 use std::borrow::Cow;
 
-use kernel::supers::permits::Permit;
+use kernel::supers::permits::{Permit, TrustedRole};
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::TermsView;
+use crate::typed::Typed;
 
 /// A super of the group. Fields that only the leader knows are null when another super answers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberView {
     /// The super's public key, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if the super has none.
     pub name: Option<String>,
     /// gRPC address, `host:port`.
@@ -51,7 +54,8 @@ pub struct Members {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct MemberChanged {
     /// Public key of the super.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its replica number.
     pub replica: u64,
     /// Number of voters that can fail while the group still works; null if it is not known yet.
@@ -62,13 +66,16 @@ pub struct MemberChanged {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PermitView {
     /// SHA-256 of the secret in the join token.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// `super`, `validator` or `follower`.
-    pub role: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub role: Typed<TrustedRole>,
     /// The end of its validity, ms since 1970.
     pub expires_ms: u64,
     /// Public key of the node that used it last; null if it is unused.
-    pub used_by: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub used_by: Option<Typed<NodeId>>,
     /// Number of keys that an invitation admits; null for other roles than `follower`.
     pub uses: Option<u32>,
     /// Number of keys that have joined with an invitation; null for other roles than `follower`.
@@ -84,10 +91,10 @@ impl From<&Permit> for PermitView {
     fn from(permit: &Permit) -> Self {
         let invitation = permit.invitation.as_ref();
         Self {
-            digest: permit.digest.to_string(),
-            role: permit.role.name().into(),
+            digest: permit.digest.into(),
+            role: permit.role.into(),
             expires_ms: permit.expires_ms,
-            used_by: permit.used_by.map(|node| node.to_string()),
+            used_by: permit.used_by.map(Into::into),
             uses: invitation.map(|invitation| invitation.uses),
             used: invitation.map(|invitation| invitation.used),
             creator: permit.creator.clone(),

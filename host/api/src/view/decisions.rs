@@ -2,10 +2,12 @@
 
 use std::borrow::Cow;
 
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Difference, ValueInUse};
+use crate::typed::Typed;
 
 /// When a change takes effect.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -22,7 +24,8 @@ pub struct EffectiveFrom {
     pub strikes_reset: u64,
     /// The digest of the scheduled policy that a rollback has cancelled; the active one stays. Absent otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cancelled: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub cancelled: Option<Typed<Digest>>,
 }
 
 /// The result of a change.
@@ -63,7 +66,8 @@ pub struct Accepted {
 pub struct Banned {
     /// Public key of the member; absent if the request has `nodes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Number of banned members; absent unless the request has `nodes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed: Option<u64>,
@@ -101,7 +105,8 @@ pub struct CompensationDryRun {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DryRunLine {
     /// Public key of the member.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// Amount in points.

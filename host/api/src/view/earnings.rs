@@ -1,10 +1,12 @@
 //! What nodes earned, by day or month, as JSON and as CSV.
 
+use kernel::NodeId;
 use kernel::base::plain;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::text::note_cells;
+use crate::typed::Typed;
 
 /// The length of the periods of earnings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -109,7 +111,8 @@ pub struct EarningsPeriod {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeEarnings {
     /// The node's current key. Earnings under the keys that it had before are included.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none or is not known.
     pub name: Option<String>,
     /// Points that are neither claimed nor paid out today; null if the node was removed, or is `former`.
@@ -178,7 +181,7 @@ impl Earnings {
         rows.zip(note_cells(&self.notes)).map(|((period, node, amounts), notes)| {
             [
                 period.period.clone(),
-                node.node.clone(),
+                node.node.to_string(),
                 plain::for_spreadsheet(node.name.as_deref().unwrap_or_default()),
                 amounts.rewards.to_string(),
                 amounts.deductions.to_string(),

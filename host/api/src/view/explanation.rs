@@ -3,10 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::State;
 use kernel::members::Member;
-use kernel::round::blame::Excuse;
-use kernel::round::facts::RoundFacts;
+use kernel::members::owner::objection::ObjectionStatus;
+use kernel::round::Presence;
+use kernel::round::blame::{Excuse, ExcuseKind};
+use kernel::round::facts::{Condition, Observation, RoundFacts};
+use kernel::settlement::exceptions::Exception;
+use kernel::{Digest, NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -17,12 +20,15 @@ use super::{
     MoveView, NodeWarning, OutageView, RefusalView, ReliabilityView, RoundSummary, StateView,
 };
 use crate::action::{Action, Machine};
+use crate::kinds::{AdviceCause, RecentRound};
+use crate::typed::Typed;
 
 /// What was seen and decided about a member in a round, and what comes next.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Explanation {
     /// The member's current key, also if the request named an earlier one.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The round that is explained; 0 before the first one.
@@ -35,14 +41,17 @@ pub struct Explanation {
     /// not see readings.
     pub reported: Option<super::PolicyReadings>,
     /// What the supers saw in this round, as in `now`; null if the member was out, or if history has deleted the round.
-    pub observation: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub observation: Option<Typed<Observation>>,
     /// This round in one word, as in `now`; null if `observation` is.
-    pub condition: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub condition: Option<Typed<Condition>>,
     /// Why this round gave no strike; null if the member served or was to blame, or if `observation` is null.
     pub excuse: Option<RoundExcuse>,
     /// The member in up to 30 stored rounds that end with this one, oldest first: `up`, `down`, `failed` (down by its
     /// check), `suspect` (the supers may be the cause), `maintenance`, `unknown` or `out` (not in the queue).
-    pub recent: Vec<Cow<'static, str>>,
+    #[schema(value_type = Vec<String>)]
+    pub recent: Vec<Typed<RecentRound>>,
     /// The last round up to this one in which the member was up; null if none is known.
     pub last_up_round: Option<u64>,
     /// The component that checked its service; null if there was none, or if `seen` is null.
@@ -56,7 +65,8 @@ pub struct Explanation {
     /// `outdated`, `retired`, `away` (not paid after a goodbye), `points_withheld` (from an excluded member),
     /// `points_limited`, `serving_ban`, `suspect_round` or `outage` (not seen since an outage of the supers).
     /// Rounds from before release 0.6.0 do not record them.
-    pub exceptions: Vec<Cow<'static, str>>,
+    #[schema(value_type = Vec<String>)]
+    pub exceptions: Vec<Typed<Exception>>,
     /// The reward policy's part; null if there was none, or if `points` is null.
     pub reward_policy: Option<PolicyPart>,
     /// Points that the member gained or lost; null if it was not in the queue, or if history has deleted the round.
@@ -94,7 +104,8 @@ pub struct Explanation {
 pub struct RoundExcuse {
     /// `no_result`, `leaving`, `reconnecting`, `cut_off`, `outage`, `other_super`, `common_cause`, `patience`,
     /// `suspect_round`, `maintenance` or `never_passed`. Later releases may have other kinds.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<ExcuseKind>,
     /// When it applies, as a clause that follows "because". The wording may change.
     pub reason: Cow<'static, str>,
     /// When it ends, as a phrase that follows "ends". The wording may change.
@@ -109,7 +120,7 @@ impl RoundExcuse {
     /// Describes an excuse. `state` gives the time of its end.
     pub fn of(Excuse { kind, until }: Excuse, state: &State) -> Self {
         Self {
-            kind: kind.name().into(),
+            kind: kind.into(),
             reason: kind.reason().into(),
             end: kind.end().into(),
             until_round: until.map(|round| round.0),
@@ -132,7 +143,8 @@ impl RoundExcuse {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SeenView {
     /// What policies got: `up` or `down`; null if nobody could look, or the member had an excuse.
-    pub presence: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub presence: Option<Typed<Presence>>,
     /// `absent`, `missed`, `late`, `stale_nonce`, `out_of_turn`, `malformed`, `flood`, `unconfirmed`, `failed_check`,
     /// `common_cause`, `rejected`.
     pub facts: Vec<Cow<'static, str>>,
@@ -148,7 +160,8 @@ pub struct SightingView {
     /// The super's seat in that round.
     pub seat: u8,
     /// The super's public key; null if it is not known.
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Display name; null if it has none, or has left the group.
     pub name: Option<String>,
     /// `answered`, `missed`, `not_pinged` (no connection, or the ping did not count) or `no_report`.
@@ -162,7 +175,8 @@ pub struct SightingView {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PolicyPart {
     /// Digest of the policy.
-    pub policy: String,
+    #[schema(value_type = String)]
+    pub policy: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The policy's version, from its own description.
@@ -180,7 +194,8 @@ pub struct PolicyPart {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct VerdictView {
     /// `good`, `warned`, `suspended` or `banned`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// Number of strikes after the round.
     pub strikes: u16,
     /// Length of the ban or suspension, rounds.
@@ -223,15 +238,18 @@ pub struct Situation {
     /// The last settled round.
     pub round: u64,
     /// What the supers saw in it: `served`, `failed_check`, `no_answer`, `not_seen`, or `unobserved` if nobody could look.
-    pub observation: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub observation: Typed<Observation>,
     /// That round in one word: `up`, `down`, `doubtful` (the supers may be the cause), `maintenance`, `unobserved` or `out`.
-    pub condition: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub condition: Typed<Condition>,
     /// Why that round gave no strike; null if the member served, was to blame, or is out of the queue.
     pub excuse: Option<RoundExcuse>,
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
     pub last_served_ms: Option<u64>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// Number of strikes.
     pub strikes: u16,
     /// Why it has its standing.
@@ -245,9 +263,11 @@ pub struct Situation {
     /// Its row, if it is a listed member, which runs no follower; otherwise null.
     pub list: Option<ListMembership>,
     /// The key that owns its points; null if that is its own key, or if it is listed and nobody has claimed it.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The key that replaces its key at the next settlement; null if there is none.
-    pub next_key: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub next_key: Option<Typed<NodeId>>,
     /// The address to which payouts assign its points; null if its owner has set none.
     pub payout_address: Option<String>,
     /// Total of its points that payouts took and did not return.
@@ -268,7 +288,8 @@ pub struct Situation {
     /// The active or next maintenance window; null if there is none.
     pub maintenance: Option<MaintenanceWindow>,
     /// Status of the owner's latest objection: `open`, `accepted` or `rejected`; null if there is none.
-    pub objection: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub objection: Option<Typed<ObjectionStatus>>,
     /// Whether its owner can make an objection now.
     pub may_object: bool,
     /// When the pause after a rejected objection ends, ms since 1970; null if there is no such pause.
@@ -283,7 +304,8 @@ pub struct Situation {
     pub suspect_rounds: u32,
     /// `suspended` or `banned`, if a guardrail held this move in the last settled round and it still waits for an
     /// operator; otherwise null.
-    pub held: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub held: Option<Typed<Standing>>,
     /// A problem that needs attention; null if there is none.
     pub warning: Option<String>,
     /// All that is wrong with it, as in its detail.
@@ -299,7 +321,8 @@ pub struct Situation {
     /// Number of rounds over which the ban policy was run to find the thresholds; 0 if it was not run.
     pub rounds_ahead: u32,
     /// `suspended` or `banned`, if a guardrail would hold this move for the rest of these rounds; otherwise null.
-    pub held_ahead: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub held_ahead: Option<Typed<Standing>>,
     /// Whether the round after these would be suspect.
     pub suspect_ahead: bool,
 }
@@ -308,7 +331,8 @@ pub struct Situation {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ThresholdView {
     /// `warned`, `suspended` or `banned`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// Number of further misses in a row that lead to it.
     pub misses: u32,
     /// The time that these rounds take, ms.
@@ -368,7 +392,8 @@ pub struct Advice {
     /// `invalid_messages`, `silent`, `unjudged`, `unchecked`, `outdated`, `left`, `refused`, `policy`, `operator`,
     /// `out_of_turn`, `recovering`, `banned`, `probation`, `expelled`, `retired`, `maintenance`, `objection`, `object`, `incident`,
     /// `earlier_ban` or `payout_address`. For a listed member also `dropped`, `checks_off`, `unclaimed` and `verify`.
-    pub cause: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub cause: Typed<AdviceCause>,
     /// Whole sentences, without the command. Their wording may change.
     pub text: String,
     /// The command that does it, to be run in the node's folder; null if there is none. The owner fills in the words in

@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::interface::Slot;
+use kernel::policies::interface::{FaultKind, Slot};
 use kernel::round::{Presence, cause};
-use kernel::{Move, MoveCause, RoundId, RoundRecord, SlotRecord, State};
+use kernel::{Digest, Move, MoveCause, NodeId, RoundId, RoundRecord, SlotRecord, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -12,6 +12,7 @@ use super::{
     Cause, HistoryLinks, MemberChecks, NodeCounts, RoundChecks, name_of, non_empty, nonzero_round, operator_name,
 };
 use crate::kinds::AutomaticMove;
+use crate::typed::Typed;
 
 /// A settled round in a list.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -54,19 +55,23 @@ pub struct RoundSummary {
     /// Version of the settings that applied.
     pub settings_version: u64,
     /// SHA-256 of the settlement.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
 }
 
 /// Digests of the policies, by slot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Digests {
     /// Digest of the reward policy.
-    pub reward: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub reward: Option<Typed<Digest>>,
     /// Digest of the ban policy.
-    pub ban: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub ban: Option<Typed<Digest>>,
     /// Digest of the check; absent if there was none, or checks were off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub check: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub check: Option<Typed<Digest>>,
 }
 
 impl RoundSummary {
@@ -74,7 +79,7 @@ impl RoundSummary {
     pub fn of(record: &RoundRecord) -> Self {
         let digest = |slot: Slot| {
             let part = record.slots.iter().find(|part| part.slot == slot);
-            part.and_then(|part| part.policy).map(|digest| digest.to_string())
+            part.and_then(|part| part.policy).map(Typed::from)
         };
         let (up, down, unknown) = record.counts;
 
@@ -97,7 +102,7 @@ impl RoundSummary {
             clamped: record.clamped,
             policies: Digests { reward: digest(Slot::Reward), ban: digest(Slot::Ban), check: digest(Slot::Check) },
             settings_version: record.settings_version,
-            digest: record.digest.to_string(),
+            digest: record.digest.into(),
         }
     }
 }
@@ -139,13 +144,16 @@ pub struct MarksView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SlotPart {
     /// `reward`, `ban` or `check`.
-    pub slot: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// Digest of the active policy; null if the slot had none.
-    pub policy: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub policy: Option<Typed<Digest>>,
     /// Whether the policy was called. A ban policy is not called in a suspect round.
     pub called: bool,
     /// SHA-256 of the policy's input.
-    pub input: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub input: Option<Typed<Digest>>,
     /// Why the policy failed; null if it did not. After a failure, the neutral decision applies.
     pub fault: Option<FaultView>,
     /// Fuel that the call used; null if the policy was not called, and for a check, which each super runs itself.
@@ -157,7 +165,8 @@ pub struct SlotPart {
 pub struct FaultView {
     /// `trap`, `fuel`, `deadline`, `memory`, `stack`, `output`, `length`, `code`, `refused`, `delta`, `points`, `log`
     /// or `not_prepared`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<FaultKind>,
     /// Description for people; the panic message after a panic.
     pub message: String,
 }
@@ -186,14 +195,14 @@ impl RoundView {
 impl SlotPart {
     fn of(part: &SlotRecord) -> Self {
         Self {
-            slot: part.slot.name().into(),
-            policy: part.policy.map(|digest| digest.to_string()),
+            slot: part.slot.into(),
+            policy: part.policy.map(Into::into),
             called: part.called,
-            input: part.input.map(|digest| digest.to_string()),
+            input: part.input.map(Into::into),
             fault: part
                 .fault
                 .as_ref()
-                .map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
+                .map(|fault| FaultView { kind: fault.kind.into(), message: fault.message.clone() }),
             fuel: (part.called && part.slot != Slot::Check).then_some(part.fuel),
         }
     }
@@ -205,11 +214,13 @@ pub struct RoundMember {
     /// The member's number in the cluster, assigned at its first join and never reused.
     pub number: u32,
     /// The member's public key; null if the cluster has forgotten the member since.
-    pub node: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub node: Option<Typed<NodeId>>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `up` or `down`; null if the member did not serve, and had an excuse.
-    pub presence: Option<&'static str>,
+    #[schema(value_type = Option<String>)]
+    pub presence: Option<Typed<Presence>>,
     /// Points that it gained or lost; null if there was no decision.
     pub points: Option<i64>,
     /// Reason code of the reward policy, 0 = none; null if there was no decision.
@@ -226,9 +237,9 @@ impl RoundMember {
 
         Some(Self {
             number: number.0,
-            node: node.map(ToString::to_string),
+            node: node.map(Into::into),
             name: node.and_then(|node| name_of(state, node)),
-            presence: record.presence.get(at).and_then(|code| Presence::from_code(*code).name()),
+            presence: record.presence.get(at).and_then(|code| Typed::observed(Presence::from_code(*code))),
             points: record.points.get(at).copied(),
             reason_code: record.reasons.get(at).copied(),
             checks,
@@ -242,7 +253,8 @@ pub struct MoveView {
     /// Log index of the change.
     pub index: u64,
     /// The member's public key at that time.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The round whose settlement changed the standing; for a change outside of a settlement, the last settled round.
@@ -250,9 +262,11 @@ pub struct MoveView {
     /// Time of the change, ms since 1970.
     pub time_ms: u64,
     /// Standing before.
-    pub from: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub from: Typed<Standing>,
     /// Standing after.
-    pub to: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub to: Typed<Standing>,
     /// Number of strikes after the change.
     pub strikes: u16,
     /// Last round of a ban, or earliest return from a suspension.
@@ -265,7 +279,8 @@ pub struct MoveView {
     /// `socket`, `file`, `console`.
     pub by: Cow<'static, str>,
     /// Digest of the deciding policy; null if no policy decided.
-    pub policy: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub policy: Option<Typed<Digest>>,
     /// What failed. Only a page of bans or of a node's changes has it, and the latter only for bans and failed checks.
     pub cause: Option<Cause>,
 }
@@ -274,19 +289,19 @@ impl MoveView {
     /// Converts a change from history or from an event.
     pub fn of(moved: &Move, state: &State) -> Self {
         let (by, policy) = match moved.by {
-            MoveCause::Policy(digest) => (AutomaticMove::Policy.name(), Some(digest.to_string())),
+            MoveCause::Policy(digest) => (AutomaticMove::Policy.name(), Some(digest.into())),
             MoveCause::Host => (AutomaticMove::Host.name(), None),
             MoveCause::Operator(by) => (operator_name(by), None),
         };
 
         Self {
             index: moved.index.0,
-            node: moved.node.to_string(),
+            node: moved.node.into(),
             name: name_of(state, &moved.node),
             round: nonzero_round(moved.round),
             time_ms: moved.now_ms,
-            from: moved.from.name().into(),
-            to: moved.to.name().into(),
+            from: moved.from.into(),
+            to: moved.to.into(),
             strikes: moved.strikes,
             until_round: moved.until.map(|until| until.0),
             until_ms: moved.until.map(|until| until_ms(moved, until, state)),

@@ -1,18 +1,19 @@
 //! A member's last incident as JSON.
 
-use std::borrow::Cow;
-
+use kernel::Standing;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::message::Incident;
 
 use super::non_empty;
+use crate::typed::Typed;
 
 /// The time from a member's loss of good standing until its return to it. The probation after a ban is part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IncidentView {
     /// The worst standing in that time: `warned`, `suspended` or `banned`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// The reason for the last change to that standing; null if none was given.
     pub reason: Option<String>,
     /// The round of that change. Its explanation has the evidence.
@@ -30,7 +31,7 @@ pub struct IncidentView {
 impl From<Incident> for IncidentView {
     fn from(incident: Incident) -> Self {
         let Incident { standing, reason, round, time_ms, by_operator, began_ms, ended_ms } = incident;
-        let standing = standing.name().into();
+        let standing = standing.into();
         let reason = non_empty(&reason);
         Self { standing, reason, round: round.0, time_ms, by_operator, began_ms, ended_ms }
     }

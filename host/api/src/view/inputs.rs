@@ -3,13 +3,15 @@
 
 use std::collections::BTreeMap;
 
-use kernel::policies::interface::Tariff;
 use kernel::policies::interface::WasiAnswers;
+use kernel::policies::interface::{FaultKind, Slot, Tariff};
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::MemberChecks;
+use crate::typed::Typed;
 
 /// The input and the answer of a policy in a round. They are rebuilt from history; their digest matches the one in the
 /// round's settlement.
@@ -18,13 +20,16 @@ pub struct InputsView {
     /// Round number.
     pub round: u64,
     /// `reward` or `ban`.
-    pub slot: String,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// The cluster, as `id#genesis`.
     pub cluster: String,
     /// Digest of the policy.
-    pub policy: String,
+    #[schema(value_type = String)]
+    pub policy: Typed<Digest>,
     /// SHA-256 of the policy's component.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: String,
     /// The policy's version, from its own description.
@@ -48,7 +53,8 @@ pub struct InputsView {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub answers_seed: bool,
     /// SHA-256 of the policy's complete input, for all members.
-    pub input: String,
+    #[schema(value_type = String)]
+    pub input: Typed<Digest>,
     /// Time of the settlement, ms since 1970.
     pub now_ms: u64,
     /// Time since the previous settlement, ms.
@@ -89,7 +95,8 @@ impl InputsView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FaultSaid {
     /// Kind of the fault, as in `GET /v1/rounds/{round}`.
-    pub kind: String,
+    #[schema(value_type = String)]
+    pub kind: Typed<FaultKind>,
     /// Description for people; the panic message after a panic.
     pub message: String,
 }
@@ -117,7 +124,8 @@ impl From<Tariff> for TariffView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct InputRow {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; can be empty.
     pub name: String,
     /// 0 down, 1 up, 2 unknown.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, name_of, non_empty};
+use crate::typed::Typed;
 
 /// What a new member gets with its invitation or admission.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -16,7 +17,8 @@ pub struct TermsView {
     /// Its class; null if no follower is invited or admitted.
     pub class: Option<u32>,
     /// The key that owns its points; null if that is its own key.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// Its approved endpoint; null if it gets none.
     pub endpoint: Option<String>,
     /// The name that checks of this endpoint send in the header `Host` and in TLS; null if there is none.
@@ -28,7 +30,7 @@ impl From<&Terms> for TermsView {
         let endpoint = terms.endpoint.as_ref();
         Self {
             class: Some(terms.class),
-            owner: terms.owner.map(|owner| owner.to_string()),
+            owner: terms.owner.map(Into::into),
             endpoint: endpoint.map(ToString::to_string),
             server_name: endpoint.and_then(|endpoint| endpoint.server_name()).map(Into::into),
         }
@@ -39,7 +41,8 @@ impl From<&Terms> for TermsView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct KeyView {
     /// The public key, 64 hex digits.
-    pub key: String,
+    #[schema(value_type = String)]
+    pub key: Typed<NodeId>,
     /// Display name of its member; null if there is none.
     pub name: Option<String>,
     /// `admitted`, `expelled` or `replaced`.
@@ -49,7 +52,8 @@ pub struct KeyView {
     /// Why it was expelled; otherwise null.
     pub reason: Option<String>,
     /// The key that replaced it; otherwise null.
-    pub successor: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub successor: Option<Typed<NodeId>>,
     /// The terms of an admitted key.
     #[serde(flatten)]
     pub terms: TermsView,
@@ -61,16 +65,14 @@ impl KeyView {
         let status = state.key_status(key)?;
         let name = name_of(state, key);
         let status_name = Self::status_name(status).into();
-        let view = Self { key: key.to_string(), name, status: status_name, ..Self::default() };
+        let view = Self { key: key.into(), name, status: status_name, ..Self::default() };
 
         Some(match status {
             KeyStatus::Admitted(terms) => Self { terms: terms.into(), ..view },
             KeyStatus::Expelled { time_ms, reason } => {
                 Self { time_ms: Some(*time_ms), reason: non_empty(reason), ..view }
             }
-            KeyStatus::Replaced { time_ms, by } => {
-                Self { time_ms: Some(*time_ms), successor: Some(by.to_string()), ..view }
-            }
+            KeyStatus::Replaced { time_ms, by } => Self { time_ms: Some(*time_ms), successor: Some(by.into()), ..view },
         })
     }
 
@@ -103,7 +105,8 @@ pub fn successor(key: &NodeId, state: &State) -> Option<NodeId> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FormerKey {
     /// The public key, 64 hex digits.
-    pub key: String,
+    #[schema(value_type = String)]
+    pub key: Typed<NodeId>,
     /// When it was replaced, ms since 1970.
     pub replaced_ms: u64,
 }
@@ -111,7 +114,7 @@ pub struct FormerKey {
 impl FormerKey {
     /// The earlier keys of a member, oldest first.
     pub fn all_of(member: &Member) -> Vec<Self> {
-        member.former_keys().iter().map(|(key, ms)| Self { key: key.to_string(), replaced_ms: *ms }).collect()
+        member.former_keys().iter().map(|(key, ms)| Self { key: key.into(), replaced_ms: *ms }).collect()
     }
 }
 
@@ -119,15 +122,18 @@ impl FormerKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ownership {
     /// The node's current key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The key that owns its points; null if that is its own key.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The address to which its points are paid out; null if it has none.
     pub payout_address: Option<String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
-    pub next_key: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub next_key: Option<Typed<NodeId>>,
     /// Its last 16 earlier keys, oldest first.
     pub former_keys: Vec<FormerKey>,
 }
@@ -136,11 +142,11 @@ impl Ownership {
     /// Reads a member's keys from the state.
     pub fn of(node: &NodeId, member: &Member, state: &State) -> Self {
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&member.profile.name),
-            owner: member.owner_key().map(|key| key.to_string()),
+            owner: member.owner_key().map(Into::into),
             payout_address: member.payout_address().map(|address| address.as_str().into()),
-            next_key: state.next_key(node).map(|key| key.to_string()),
+            next_key: state.next_key(node).map(Into::into),
             former_keys: FormerKey::all_of(member),
         }
     }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use kernel::State;
 use kernel::members::labels::Labels;
 use kernel::members::labels::table::{LabelChange, LabelPlan};
+use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{SkippedRows, non_empty};
+use crate::typed::Typed;
 
 /// Labels for many members.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -100,7 +101,8 @@ pub struct LabelsSet {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LabelChangeView {
     /// The member's key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// Its labels before.
@@ -114,7 +116,7 @@ impl LabelsSet {
     pub fn of(plan: &LabelPlan, state: &State) -> Self {
         let map = |labels: &Labels| labels.iter().map(|(key, value)| (key.into(), value.into())).collect();
         let change = |LabelChange { node, before, after }: &LabelChange| LabelChangeView {
-            node: node.to_string(),
+            node: node.into(),
             name: state.members.get(node).and_then(|member| non_empty(&member.profile.name)),
             from: map(before),
             to: map(after),

@@ -1,21 +1,21 @@
 //! Balances of members and wallets, and movements of points, as JSON.
 
-use std::borrow::Cow;
-
 use kernel::members::Member;
 use kernel::points::ledger::{Account, Wallet};
-use kernel::{NodeId, State};
+use kernel::{Digest, LineKind, NodeId, State};
 use serde::{Deserialize, Serialize};
 use store::{AccountLine, signed_points};
 use utoipa::ToSchema;
 
 use super::{EntriesTotal, HistoryLinks, PageLinks, name_of, non_empty, nonzero_round, successor};
+use crate::typed::Typed;
 
 /// A member's points.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RewardView {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// Address that the member reports in its pongs; null if the client may not see addresses.
@@ -36,7 +36,7 @@ impl RewardView {
     /// Reads a member's points from the state.
     pub fn of(node: &NodeId, member: &Member, shows_addresses: bool) -> Self {
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&member.profile.name),
             address: member.profile.address.clone().filter(|_| shows_addresses),
             earned: member.hot.earned.0,
@@ -74,9 +74,11 @@ pub struct AccountView {
     /// The lowest valid sequence for the next transfer; null if the key has no wallet.
     pub next_transfer_sequence: Option<u64>,
     /// The key that alone may claim the earned points; null if that is `key`, or if `key` is not a member.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The key that has replaced this key of a node; null if it was not replaced.
-    pub successor: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub successor: Option<Typed<NodeId>>,
 }
 
 impl AccountView {
@@ -104,8 +106,8 @@ impl AccountView {
             penalties: member.map(|member| member.hot.penalties.0),
             next_sequence: member.map(next),
             next_transfer_sequence: wallet.map(next_transfer),
-            owner: member.and_then(Member::owner_key).map(|key| key.to_string()),
-            successor: successor(key, state).map(|key| key.to_string()),
+            owner: member.and_then(Member::owner_key).map(Into::into),
+            successor: successor(key, state).map(Into::into),
         })
     }
 
@@ -144,7 +146,8 @@ pub struct EntryView {
     pub time_ms: u64,
     /// `reward`, `deduction`, `claim`, `penalty`, `compensation`, `wallet_fee`, `transfer`, `record_fee`, `payout`,
     /// `payout_return`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<LineKind>,
     /// The account that was debited: `treasury`, `earned:<node>` or `wallet:<key>`.
     pub from: String,
     /// The account that was credited; `paid` for a payout.
@@ -156,7 +159,8 @@ pub struct EntryView {
     #[serde(default)]
     pub amount: i64,
     /// Digest of the policy that caused the movement; null if none did.
-    pub policy: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub policy: Option<Typed<Digest>>,
     /// Why the points were moved; null if no reason was given.
     pub reason: Option<String>,
 }
@@ -185,12 +189,12 @@ impl EntryView {
             round: nonzero_round(line.round),
             first_round: item.first_round.map(|round| round.0),
             time_ms: line.now_ms,
-            kind: line.kind.name().into(),
+            kind: line.kind.into(),
             from: line.from.to_string(),
             to: line.to.to_string(),
             points: line.points.0,
             amount: signed_points(line, is_own),
-            policy: line.policy.map(|digest| digest.to_string()),
+            policy: line.policy.map(Into::into),
             reason: non_empty(&line.reason).or(sum).or(policy_reason),
         }
     }
@@ -229,7 +233,8 @@ pub struct Rewards {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Paid {
     /// SHA-256 of the payload. A repeat has that of the first claim.
-    pub claim: String,
+    #[schema(value_type = String)]
+    pub claim: Typed<Digest>,
     /// Points credited to the wallet.
     pub paid: i64,
     /// Earned points that remain.
@@ -244,7 +249,8 @@ pub struct Paid {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct TransferDone {
     /// SHA-256 of the payload. A repeat has that of the first transfer.
-    pub transfer: String,
+    #[schema(value_type = String)]
+    pub transfer: Typed<Digest>,
     /// Points debited from the signer's wallet.
     pub amount: i64,
     /// Points credited to the other wallet. The first credit to a new wallet is reduced by the fee for the wallet.

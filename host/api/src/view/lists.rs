@@ -3,17 +3,18 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::State;
 use kernel::members::Member;
 use kernel::members::list::apply::SyncSummary;
 use kernel::members::list::rows::{InputRow, Skip};
-use kernel::members::list::sync::SyncPlan;
+use kernel::members::list::sync::{RowEffect, SyncPlan};
 use kernel::round::facts::Condition;
+use kernel::{NodeId, State};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::label_table::LabelValue;
 use super::{ListLabelChange, non_empty};
+use crate::typed::Typed;
 
 /// The lists of a network.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -196,9 +197,11 @@ pub struct ListSynced {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ListChange {
     /// `added`, `returned`, `changed` or `dropped`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<RowEffect>,
     /// The member's key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// The URL of its row.
@@ -241,8 +244,8 @@ impl ListSynced {
     /// Describes a plan as a dry run without warnings.
     pub fn of(state: &State, plan: &SyncPlan) -> Self {
         let changes = plan.changes.iter().map(|(effect, node, row)| ListChange {
-            kind: effect.name().into(),
-            node: node.to_string(),
+            kind: effect.into(),
+            node: node.into(),
             name: non_empty(&row.name()),
             url: row.endpoint.to_string(),
         });

@@ -1,20 +1,22 @@
 //! The memory of policies, as JSON.
 
-use std::borrow::Cow;
-
-use kernel::RoundId;
+use kernel::policies::IncomingMemory;
 use kernel::policies::memory::handover::Handover;
 use kernel::policies::memory::layout::Layout;
 use kernel::policies::memory::memories::{Memories, PresentMemory, SavedMemory};
 use kernel::policies::memory::schema::MemorySchema;
+use kernel::{Digest, RoundId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::typed::Typed;
 
 /// What happens to the memory and the strikes if a policy becomes active now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HandoverView {
     /// Where they come from: `taken_over` from the active policy, `restored` from a saved memory, or `empty`.
-    pub source: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub source: Typed<IncomingMemory>,
     /// For how long no policy has updated them, ms. Null if they are empty, or if an earlier release saved them.
     pub age_ms: Option<u64>,
     /// The same in words; null if the policy has no memory, and no strike changes.
@@ -28,7 +30,7 @@ pub struct HandoverView {
 impl From<Handover> for HandoverView {
     fn from(handover: Handover) -> Self {
         Self {
-            source: handover.source().name().into(),
+            source: handover.source().into(),
             age_ms: handover.age_ms(),
             summary: handover.summary(),
             warnings: handover.warnings(),
@@ -89,16 +91,13 @@ pub struct MemorySchemaView {
     /// Bytes per member.
     pub bytes: u32,
     /// SHA-256 of that policy's component. Strikes without a named schema belong to it.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
 }
 
 impl From<&MemorySchema> for MemorySchemaView {
     fn from(schema: &MemorySchema) -> Self {
-        Self {
-            name: super::non_empty(&schema.declaration),
-            bytes: schema.bytes,
-            component: schema.component.to_string(),
-        }
+        Self { name: super::non_empty(&schema.declaration), bytes: schema.bytes, component: schema.component.into() }
     }
 }
 
@@ -156,7 +155,7 @@ impl MemoriesView {
 impl MemorySchemaView {
     fn to_schema(&self) -> Option<MemorySchema> {
         let declaration = self.name.clone().unwrap_or_default();
-        Some(MemorySchema { declaration, bytes: self.bytes, component: self.component.parse().ok()? })
+        Some(MemorySchema { declaration, bytes: self.bytes, component: self.component.known()? })
     }
 }
 

@@ -1,10 +1,8 @@
 //! The details of one node as JSON.
 
-use std::borrow::Cow;
-
-use kernel::members::warning::Warning;
+use kernel::members::warning::{Warning, WarningCause};
 use kernel::members::{Member, QueueState};
-use kernel::{NodeId, RoundId, Standing, State};
+use kernel::{Digest, NodeId, RoundId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -15,6 +13,7 @@ use super::{
 };
 use crate::action::Action;
 use crate::kinds::Place;
+use crate::typed::Typed;
 
 /// A ban. The member stays banned and out of the queue until it connects again after the ban's last round.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -52,7 +51,8 @@ pub struct NodeDetail {
     /// Whether `outage` has had more than one failed round, so that it is worth a message.
     pub outage_confirmed: bool,
     /// Digest of the policy that decided its standing.
-    pub decided_by: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub decided_by: Option<Typed<Digest>>,
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     pub earliest_return: Option<u64>,
     /// Remaining rounds of probation; null if it is not on probation.
@@ -80,7 +80,8 @@ pub struct NodeDetail {
     pub warning: Option<String>,
     /// What the warning is about: `suspension`, `ban`, `hold`, `failed_check`, `outdated`, `unpaid`, `no_points` or
     /// `certificate`. Unlike its text, these stay the same during a countdown.
-    pub warning_causes: Vec<Cow<'static, str>>,
+    #[schema(value_type = Vec<String>)]
+    pub warning_causes: Vec<Typed<WarningCause>>,
     /// The end of the certificate that the warning names, ms since 1970; null if it names none.
     pub certificate_until_ms: Option<u64>,
     /// `ip:port` of a second machine that connects with the same key; `hidden` if the client may not see
@@ -97,7 +98,8 @@ pub struct NodeDetail {
     /// Index of its network group; null for a super.
     pub group: Option<u32>,
     /// State in the queue: `out`, `entering`, `queued`, `leaving`, `outdated`; null for a super.
-    pub place: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub place: Option<Typed<Place>>,
     /// The service that its follower declares; null if there is none, or if `endpoint` is null.
     pub service: Option<ServiceView>,
     /// Whether an operator approved `endpoint`. It then replaces the declared service.
@@ -142,7 +144,7 @@ impl NodeDetail {
             action: diagnosis.action,
             outage,
             outage_confirmed: member.confirmed_outage().is_some(),
-            decided_by: profile.decided_by.map(|digest| digest.to_string()),
+            decided_by: profile.decided_by.map(Into::into),
             earliest_return: until_ms,
             probation_left: (hot.standing == Standing::Probation).then_some(hot.probation_left),
             maintenance,
@@ -154,11 +156,7 @@ impl NodeDetail {
             earned: Some(hot.earned.0),
             paid_out: Some(member.paid_out().0),
             wallet: state.wallet_balance(node).0,
-            warning_causes: warning
-                .iter()
-                .flat_map(|warning| &warning.causes)
-                .map(|cause| cause.name().into())
-                .collect(),
+            warning_causes: warning.iter().flat_map(|warning| &warning.causes).map(Into::into).collect(),
             certificate_until_ms: warning.as_ref().and_then(Warning::certificate_until_ms),
             warning: warning.map(|warning| warning.text),
             same_key: observation
@@ -170,7 +168,7 @@ impl NodeDetail {
             joined_ms: Some(profile.joined_ms),
             class: Some(profile.class),
             group: Some(profile.network_group),
-            place: Some(place(hot.queue_state).name().into()),
+            place: Some(place(hot.queue_state).into()),
             service: profile.declared_service().filter(|_| endpoint.is_some()).map(ServiceView::from),
             endpoint_approved: profile.approved_endpoint().is_some(),
             server_name: endpoint.as_ref().and_then(|endpoint| endpoint.server_name()).map(Into::into),

@@ -1,13 +1,14 @@
 //! Members and supers as JSON.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use config::Role;
 use kernel::members::Member;
 use kernel::members::admission::AdmissionError;
 use kernel::members::warning::Warning;
-use kernel::{NodeId, RoundId, State};
+use kernel::round::Presence;
+use kernel::round::facts::{Condition, Observation};
+use kernel::{NodeId, RoundId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use wire::bulletin::Refusal;
@@ -20,6 +21,7 @@ use super::{
     format_ip, non_empty, nonzero_round,
 };
 use crate::pool::url_of;
+use crate::typed::Typed;
 
 /// What this super observes of a node at the moment, in addition to the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
@@ -72,11 +74,13 @@ impl NodeObservation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeView {
     /// The node's public key, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; not unique, so identify nodes by `node`.
     pub name: Option<String>,
     /// `super`, `follower`, `validator` or `bootstrap`.
-    pub role: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub role: Typed<Role>,
     /// The state for people.
     #[serde(flatten)]
     pub state: StateView,
@@ -96,7 +100,8 @@ pub struct NodeView {
     /// Software version of the node.
     pub software: Option<String>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`; null for other roles than followers.
-    pub standing: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub standing: Option<Typed<Standing>>,
     /// Whether it has a ban that is not over. A listed member then has the standing `suspended`, because it is still checked.
     pub banned: bool,
     /// Whether it is `banned`, but the ban's last round is settled. That standing stays until the member returns.
@@ -115,7 +120,8 @@ pub struct NodeView {
     /// than followers.
     pub points: Option<i64>,
     /// The key that owns its points; null if that is its own key.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// The address to which its points are paid out; null if it has none. `payouts.hide_addresses` can make it `hidden`.
     pub payout_address: Option<String>,
     /// Whether payouts leave the node out, because `payouts.addresses` requires another form than that of its address.
@@ -126,22 +132,26 @@ pub struct NodeView {
     /// Its labels, such as `{"country": "DE"}`.
     pub labels: BTreeMap<String, String>,
     /// The key that replaces `node` at the next settlement; null if there is none.
-    pub next_key: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub next_key: Option<Typed<NodeId>>,
     /// Its last 16 earlier keys, oldest first.
     pub former_keys: Vec<FormerKey>,
     /// A follower's last settled round, as its uptime counts it: `up`; `down`; `doubtful` if the supers may be the cause;
     /// `maintenance`; `unobserved`; `out` if it was banned or had left. Null for other roles.
-    pub condition: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub condition: Option<Typed<Condition>>,
     /// What the supers saw in that round, with or without blame: `served`, `failed_check`, `no_answer`, `not_seen` or
     /// `unobserved`. Null for other roles than followers.
-    pub observation: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub observation: Option<Typed<Observation>>,
     /// Why it got no strike in that round; null if it served, is to blame, or is not in the queue.
     pub excuse: Option<RoundExcuse>,
     /// When the last round in which it served was settled, ms since 1970; null if it never served.
     pub last_served_ms: Option<u64>,
     /// What policies got for the last settled round: `up` or `down`; null if it had an excuse not to serve. If checks
     /// are enforced, a node that answered and failed its check is `down`.
-    pub presence: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub presence: Option<Typed<Presence>>,
     /// Whether it answered a ping in the last settled round. If it is `down` nevertheless, it failed its check.
     pub answered: bool,
     /// The last settled round when it first joined; null for a super, or if no round was settled yet.
@@ -199,9 +209,9 @@ impl NodeView {
         let shows_source = observation.shows_addresses && has_said_hello;
 
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&profile.name),
-            role: Role::Follower.name().into(),
+            role: Role::Follower.into(),
             state: Diagnosis::of(node, member, observation.into(), state).into(),
             ip: shows_source.then(|| format_ip(&profile.ip)),
             port: shows_source.then_some(profile.port),
@@ -211,7 +221,7 @@ impl NodeView {
             address: profile.address.clone().filter(|_| observation.shows_addresses),
             version: has_said_hello.then(|| profile.version.to_string()),
             software: non_empty(&profile.software),
-            standing: Some(hot.standing.name().into()),
+            standing: Some(hot.standing.into()),
             banned: member.is_banned(state.meta.settled),
             ban_ended: member.ban(state.meta.settled).is_some_and(|ban| ban.is_over),
             connected: is_connected(member, observation),
@@ -219,16 +229,16 @@ impl NodeView {
             retired: member.retirement().is_some(),
             expelled: state.check_key(node) == Err(AdmissionError::Expelled),
             points: Some(points_of(member)),
-            owner: member.owner_key().map(|key| key.to_string()),
+            owner: member.owner_key().map(Into::into),
             payout_address: member.payout_address().map(|address| address.shown(!observation.hides_payout_address)),
             payout_address_refused: member.payout_address().is_some() && state.accepted_address(member).is_none(),
-            next_key: state.next_key(node).map(|key| key.to_string()),
+            next_key: state.next_key(node).map(Into::into),
             former_keys: FormerKey::all_of(member),
-            condition: Some(facts.condition.name().into()),
-            observation: Some(facts.observation.name().into()),
+            condition: Some(facts.condition.into()),
+            observation: Some(facts.observation.into()),
             excuse: RoundExcuse::of_last_round(member, facts, state),
             last_served_ms: last_success_ms(member, state),
-            presence: hot.presence.name().filter(|_| hot.queue_state.is_queued()).map(Cow::from),
+            presence: Typed::observed(hot.presence).filter(|_| hot.queue_state.is_queued()),
             answered: member.has_answered(),
             joined_round: nonzero_round(profile.joined),
             last_pong_ms: observation.last_pong_ms,
@@ -299,9 +309,9 @@ pub fn other_view(node: &NodeId, other: OtherNode<'_>, observation: &NodeObserva
     let reported = |text: fn(&NodeInfo) -> &str| other.info.map(text).and_then(non_empty);
 
     NodeView {
-        node: node.to_string(),
+        node: node.into(),
         name: non_empty(other.name),
-        role: other.role.name().into(),
+        role: other.role.into(),
         ip: if observation.shows_addresses { non_empty(host.trim_matches(['[', ']'])) } else { None },
         port: port.parse().ok().filter(|_| observation.shows_addresses),
         rest: reported(|info| &info.rest).filter(|_| observation.shows_addresses),

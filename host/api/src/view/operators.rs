@@ -1,10 +1,10 @@
 //! Named operators as JSON.
 
-use std::borrow::Cow;
-
-use kernel::operator::names::NamedOperator;
+use kernel::operator::names::{NamedOperator, OperatorRole};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::typed::Typed;
 
 /// A person or program with a token of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -12,7 +12,8 @@ pub struct OperatorView {
     /// The name in the change log.
     pub name: String,
     /// `auditor`, `operator` or `admin`.
-    pub role: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub role: Typed<OperatorRole>,
     /// When the operator was added, ms since 1970.
     pub added_ms: u64,
     /// The end of the token's validity, ms since 1970; null if it is valid until it is revoked.
@@ -28,7 +29,7 @@ impl OperatorView {
     pub fn of(operator: &NamedOperator, now_ms: u64) -> Self {
         Self {
             name: operator.name.clone(),
-            role: operator.role.name().into(),
+            role: operator.role.into(),
             added_ms: operator.added_ms,
             expires_ms: operator.expires_ms,
             expired: operator.is_expired(now_ms),
@@ -50,7 +51,8 @@ pub struct WhoAmI {
     /// Name of the operator; null for the admin token, the admin socket and a client without a token.
     pub name: Option<String>,
     /// `auditor`, `operator` or `admin`; null for a client without a token.
-    pub role: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub role: Option<Typed<OperatorRole>>,
     /// The end of the token's validity, ms since 1970; null if it has none.
     pub expires_ms: Option<u64>,
 }

@@ -1,5 +1,6 @@
 //! Outages as JSON.
 
+use kernel::NodeId;
 use kernel::base::format::format_duration;
 use kernel::members::outages::{Outage, OutageKind};
 use serde::{Deserialize, Serialize};
@@ -7,6 +8,7 @@ use utoipa::ToSchema;
 
 use super::{Cause, Diagnosis, PageLinks};
 use crate::text::format_utc;
+use crate::typed::Typed;
 
 /// A time in which a node did not serve, with or without a strike.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -95,7 +97,8 @@ impl OutageView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeOutage {
     /// The node's present key, or its last one if the cluster has forgotten it.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The outage.

@@ -1,17 +1,16 @@
 //! Maintenance, retirements and objections as JSON.
 
-use std::borrow::Cow;
-
 use kernel::members::Member;
 use kernel::members::owner::maintenance::Window;
-use kernel::members::owner::objection::Objection;
+use kernel::members::owner::objection::{Objection, ObjectionStatus};
 use kernel::members::owner::{OwnerChange, Retirement, maintenance};
-use kernel::{NodeId, State};
+use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, name_of, non_empty, nonzero_round};
 use crate::kinds::{OwnerEventKind, WindowStatus};
+use crate::typed::Typed;
 
 /// A maintenance window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -21,7 +20,8 @@ pub struct MaintenanceWindow {
     /// Its end, ms since 1970.
     pub end_ms: u64,
     /// `planned`, `active` or `over`.
-    pub status: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub status: Typed<WindowStatus>,
     /// The reason of the operator who has declared it; null for a window of the owner, and in a follower's own status.
     pub reason: Option<String>,
 }
@@ -40,7 +40,7 @@ pub struct MaintenanceAdded {
 impl MaintenanceWindow {
     /// Whether the window has begun, and is not over.
     pub fn is_active(&self) -> bool {
-        self.status == WindowStatus::Active.name()
+        self.status == WindowStatus::Active
     }
 
     /// Whether an operator has declared the window, so that the owner cannot end it.
@@ -65,13 +65,13 @@ impl MaintenanceWindow {
         } else {
             WindowStatus::Over
         };
-        Self { start_ms, end_ms, status: status.name().into(), reason: None }
+        Self { start_ms, end_ms, status: status.into(), reason: None }
     }
 
     /// A member's active and planned windows, in ascending order of start.
     pub fn all_open(member: &Member, now_ms: u64, state: &State) -> Vec<Self> {
         let all = member.all_windows().into_iter().map(|window| Self::of(window, now_ms, state));
-        all.filter(|window| window.status != WindowStatus::Over.name()).collect()
+        all.filter(|window| window.status != WindowStatus::Over).collect()
     }
 
     /// A member's active window that ends last, or else its next one.
@@ -84,7 +84,8 @@ impl MaintenanceWindow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MaintenanceView {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The active and planned windows, and the owner's of the last 30 days, in ascending order of start.
@@ -106,9 +107,9 @@ impl MaintenanceView {
         let views = counted.map(|window| MaintenanceWindow::of(window, now_ms, state));
 
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&member.profile.name),
-            windows: views.filter(|view| !view.is_by_operator() || view.status != WindowStatus::Over.name()).collect(),
+            windows: views.filter(|view| !view.is_by_operator() || view.status != WindowStatus::Over).collect(),
             quota_ms,
             available_ms: maintenance::available_ms(windows, now_ms, quota_ms),
         }
@@ -138,7 +139,8 @@ impl RetirementView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ObjectionView {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// When the owner objected, ms since 1970.
@@ -148,7 +150,8 @@ pub struct ObjectionView {
     /// The owner's text.
     pub reason: String,
     /// `open`, `accepted` or `rejected`.
-    pub status: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub status: Typed<ObjectionStatus>,
     /// The operator's text; null while the objection is open.
     pub answer: Option<String>,
     /// When the operator answered, ms since 1970; null while the objection is open.
@@ -157,7 +160,8 @@ pub struct ObjectionView {
     pub number: Option<u32>,
     /// The member's standing when the owner objected; null if it is not known. A member that was neither `suspended`
     /// nor `banned` objects to a decision that was over.
-    pub contested_standing: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub contested_standing: Option<Typed<Standing>>,
     /// The round in which a policy made the contested decision; null if an operator made it, or if it is not known.
     pub contested_round: Option<u64>,
     /// Last round of the contested ban; null if the member was not banned when the owner objected.
@@ -177,16 +181,16 @@ impl ObjectionView {
         let reason = contested.map(|contested| contested.reason.clone());
 
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: name_of(state, node),
             time_ms: objection.time_ms,
             round: nonzero_round(objection.round),
             reason: objection.reason.clone(),
-            status: objection.status().name().into(),
+            status: objection.status().into(),
             answer: objection.answer.as_ref().map(|answer| answer.reason.clone()),
             answered_ms: objection.answer.as_ref().map(|answer| answer.time_ms),
             number: Some(objection.number()),
-            contested_standing: contested.map(|contested| contested.standing.name().into()),
+            contested_standing: contested.map(|contested| contested.standing.into()),
             contested_round: contested.and_then(|contested| nonzero_round(contested.round?)),
             contested_until_round: objection.ban_until.map(|until| until.0),
             contested_reason: reason.filter(|reason| !reason.is_empty()),
@@ -201,12 +205,14 @@ pub struct OwnerEvent {
     /// Time of the event, ms since 1970.
     pub time_ms: u64,
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `maintenance`, `maintenance_ended`, `retired`, `owner_set`, `key_announced`, `key_replaced`, `payout_address`,
     /// `objection`, or the answer to it: `accepted` or `rejected`.
-    pub what: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub what: Typed<OwnerEventKind>,
     /// Declared start of the maintenance window, ms since 1970; otherwise null.
     pub start_ms: Option<u64>,
     /// Declared end of the maintenance window, ms since 1970; otherwise null.
@@ -215,11 +221,14 @@ pub struct OwnerEvent {
     /// operator has declared or ended it.
     pub reason: Option<String>,
     /// For `owner_set`: the new owner. Otherwise null.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// For `key_announced`: the key that replaces `node` at the next settlement. Otherwise null.
-    pub next_key: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub next_key: Option<Typed<NodeId>>,
     /// For `key_replaced`: the key that `node` has replaced. Otherwise null.
-    pub former_key: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub former_key: Option<Typed<NodeId>>,
     /// For `payout_address`: the new address, `hidden` with `payouts.hide_addresses`, or null if it was cleared.
     /// Otherwise null.
     pub payout_address: Option<String>,
@@ -249,7 +258,7 @@ impl OwnerEvent {
                 Some(answer) => (OwnerEventKind::Rejected, None, answer.reason.as_str()),
             },
             OwnerChange::OwnerSet(key) => {
-                owner = Some(key.to_string());
+                owner = Some(key.into());
                 (OwnerEventKind::OwnerSet, None, "")
             }
             OwnerChange::PayoutAddressSet(address) => {
@@ -257,11 +266,11 @@ impl OwnerEvent {
                 (OwnerEventKind::PayoutAddress, None, "")
             }
             OwnerChange::KeyAnnounced(key) => {
-                next_key = Some(key.to_string());
+                next_key = Some(key.into());
                 (OwnerEventKind::KeyAnnounced, None, "")
             }
             OwnerChange::KeyReplaced { old } => {
-                former_key = Some(old.to_string());
+                former_key = Some(old.into());
                 (OwnerEventKind::KeyReplaced, None, "")
             }
         };
@@ -269,9 +278,9 @@ impl OwnerEvent {
         let (start_ms, end_ms) = window.map(|window| (window.start_ms, window.end_ms)).unzip();
         Self {
             time_ms,
-            node: node.to_string(),
+            node: node.into(),
             name: name_of(state, node),
-            what: what.name().into(),
+            what: what.into(),
             start_ms,
             end_ms,
             reason: non_empty(reason),
@@ -287,7 +296,8 @@ impl OwnerEvent {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct NextMaintenance {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The window.

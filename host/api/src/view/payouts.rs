@@ -4,10 +4,12 @@ mod changes;
 
 use kernel::points::amounts::Basis;
 use kernel::points::payout::{Payout, PayoutRow, Share};
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, non_empty, nonzero_round};
+use crate::typed::Typed;
 
 pub use changes::{ClosePayoutBody, PayoutAnswer, PayoutPreview, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 
@@ -58,7 +60,8 @@ pub struct PayoutView {
     /// The sum of the rows' points, with those of returned rows.
     pub points: i64,
     /// Digest of the rows, which the cluster's state has too.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The rows whose points went back to their members.
     pub returned: MembersAndPoints,
     /// Its period and price.
@@ -78,7 +81,7 @@ impl PayoutView {
             minimum: payout.minimum.0,
             rows: payout.paid.members.into(),
             points: payout.paid.points.0,
-            digest: payout.digest.to_string(),
+            digest: payout.digest.into(),
             returned: payout.returned_share().into(),
             terms: PayoutTerms::of(payout),
         }
@@ -118,11 +121,13 @@ pub struct Payouts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PayoutRowView {
     /// The member's key at the time of the payout.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name at that time; null if it had none.
     pub name: Option<String>,
     /// Its owner key at that time; null if it had none.
-    pub owner: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub owner: Option<Typed<NodeId>>,
     /// Its payout address at that time. Several members can have the same one.
     pub address: String,
     /// The points, above zero.
@@ -146,9 +151,9 @@ impl PayoutRowView {
     /// Converts the row at a position of a payout, from 0.
     pub fn of(payout: &Payout, position: usize, row: &PayoutRow) -> Self {
         Self {
-            node: row.node.to_string(),
+            node: row.node.into(),
             name: non_empty(&row.name),
-            owner: row.owner.map(|owner| owner.to_string()),
+            owner: row.owner.map(Into::into),
             address: row.address.as_str().into(),
             points: row.points.0,
             amount: payout.amount_text([row]),

@@ -1,19 +1,19 @@
 //! Policies as JSON.
 
-use std::borrow::Cow;
-
 use config::builtin;
 use kernel::base::format::format_utc;
+use kernel::checks::exchange::Transport;
 use kernel::policies::interface::{Fault, FaultKind, Slot};
 use kernel::policies::memory::handover::{Handover, Switch};
-use kernel::policies::{PolicyFailure, PolicyRow, ScheduledActivation};
-use kernel::{Digest, RoundId, RoundRecord, State};
+use kernel::policies::{IncomingMemory, PolicyFailure, PolicyRow, ScheduledActivation};
+use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
 use super::{ApprovalsView, Difference, HandoverView, MemoriesView, PolicyAbout, non_empty};
 use crate::kinds::{PolicyState, Readiness};
+use crate::typed::Typed;
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -29,7 +29,8 @@ pub struct PoliciesView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UploadView {
     /// SHA-256 of the whole component.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
     /// Size of the whole component.
     pub bytes: u64,
     /// The bytes that a majority of the supers has stored.
@@ -76,17 +77,16 @@ impl PoliciesView {
 
     /// Shows that a super is compiling these policies again, as after a start without its cache. The state only says that
     /// they have run there once.
-    pub fn show_compiling(&mut self, node: kernel::NodeId, policies: &[Digest]) {
-        let node = node.to_string();
-        let digests: Vec<String> = policies.iter().map(Digest::to_string).collect();
+    pub fn show_compiling(&mut self, node: NodeId, policies: &[Digest]) {
         let Slots { reward, ban, signing, check } = &mut self.slots;
 
         for SlotView { active, previous, staged, shadow, .. } in [reward, ban, signing, check] {
             let all = active.iter_mut().chain(previous).chain(staged).chain(shadow);
-            let replicas =
-                all.filter(|policy| digests.contains(&policy.digest)).flat_map(|policy| &mut policy.replicas);
+            let replicas = all
+                .filter(|policy| policies.iter().any(|digest| policy.digest == *digest))
+                .flat_map(|policy| &mut policy.replicas);
             for replica in replicas.filter(|replica| replica.node == node) {
-                replica.state = readiness(false, replica.why.is_some()).name().into();
+                replica.state = readiness(false, replica.why.is_some()).into();
             }
         }
     }
@@ -101,7 +101,7 @@ impl PoliciesView {
         };
 
         let uploads = state.uploads.iter().map(|(component, (size, received))| UploadView {
-            component: component.to_string(),
+            component: component.into(),
             bytes: u64::from(*size),
             received_bytes: received.len() as u64,
         });
@@ -119,7 +119,7 @@ impl SlotFault {
         let fault = stored_fault(slot, round, rounds);
         Self {
             round: round.0,
-            kind: fault.map(|fault| fault.kind.name()).map(Into::into),
+            kind: fault.map(|fault| fault.kind.into()),
             message: fault.map(|fault| fault.message.clone()),
         }
     }
@@ -158,11 +158,14 @@ pub struct SlotView {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyView {
     /// Identifies the policy: SHA-256 of `component` and `config_digest`.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// SHA-256 of the component's bytes.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
     /// SHA-256 of the config.
-    pub config_digest: String,
+    #[schema(value_type = String)]
+    pub config_digest: Typed<Digest>,
     /// The policy's config.
     #[schema(value_type = Object)]
     pub config: Value,
@@ -176,15 +179,18 @@ pub struct PolicyView {
     pub memory_schema: Option<String>,
     /// The memory with which it would begin if it replaced the active policy now: `taken_over` from that policy,
     /// `restored` from a saved memory, or `empty`. Null for the active policy, and for one without memory.
-    pub incoming_memory: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub incoming_memory: Option<Typed<IncomingMemory>>,
     /// More about that memory, and about strikes. Null for the active policy.
     pub handover: Option<HandoverView>,
     /// The same for a rollback, which prefers the memory of the policy's own schema. Null unless a rollback would return to it.
     pub rollback_handover: Option<HandoverView>,
     /// How a check reaches a service: `http`, `https`, `tcp`, `tls` or `udp`. Null in other slots.
-    pub transport: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub transport: Option<Typed<Transport>>,
     /// `active`, `previous`, `scheduled`, `shadow` or `staged`.
-    pub state: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub state: Typed<PolicyState>,
     /// Whether its component is built into this release.
     pub builtin: bool,
     /// Whether each super has compiled and self-tested the policy.
@@ -203,11 +209,13 @@ pub struct PolicyView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReplicaView {
     /// Public key of the super or validator.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `ready`; `waiting` if it is compiling or does not answer; `failed` if it cannot run the policy.
-    pub state: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub state: Typed<Readiness>,
     /// Why it cannot run the policy; null if it can.
     pub why: Option<String>,
 }
@@ -227,9 +235,9 @@ pub fn replicas(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
         let is_ready = row.ready_seats.contains(&seat.seat);
         let failure = row.unready_seats.iter().find(|(unready, _)| *unready == seat.seat);
         views.push(ReplicaView {
-            node: seat.holder.node.to_string(),
+            node: seat.holder.node.into(),
             name: non_empty(&seat.holder.name),
-            state: readiness(is_ready, failure.is_some()).name().into(),
+            state: readiness(is_ready, failure.is_some()).into(),
             why: failure.map(|(_, why)| why.clone()),
         });
     }
@@ -247,9 +255,9 @@ pub fn validators(row: &PolicyRow, state: &State) -> Vec<ReplicaView> {
         let is_ready = row.ready_validators.contains(&validator.node);
         let failure = row.unready_validators.iter().find(|(unready, _)| *unready == validator.node);
         views.push(ReplicaView {
-            node: validator.node.to_string(),
+            node: validator.node.into(),
             name: non_empty(&validator.name),
-            state: readiness(is_ready, failure.is_some()).name().into(),
+            state: readiness(is_ready, failure.is_some()).into(),
             why: failure.map(|(_, why)| why.clone()),
         });
     }
@@ -270,7 +278,8 @@ pub struct SlotFault {
     /// The round in which the policy failed.
     pub round: u64,
     /// Kind of the fault, as in `GET /v1/rounds/{round}`; null if the round is no longer stored.
-    pub kind: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub kind: Option<Typed<FaultKind>>,
     /// Description of the fault; null if the round is no longer stored.
     pub message: Option<String>,
 }
@@ -279,7 +288,8 @@ pub struct SlotFault {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct FailureView {
     /// Digest of the policy.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The round in which it failed; for a signing policy, the last round that was settled before.
@@ -287,7 +297,8 @@ pub struct FailureView {
     /// When that round was settled, ms since 1970.
     pub time_ms: u64,
     /// Kind of the fault, as in `GET /v1/rounds/{round}`; null for a signing policy.
-    pub kind: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub kind: Option<Typed<FaultKind>>,
     /// Description of the fault; null if the round is no longer stored.
     pub message: Option<String>,
     /// Whether the cluster has replaced the policy automatically for such faults, or is about to.
@@ -313,11 +324,11 @@ impl FailureView {
         let may_stay = is_active && !failure.caused_rollback && slot != Slot::Signing;
 
         Self {
-            digest: failure.policy.to_string(),
+            digest: failure.policy.into(),
             name: non_empty(&failure.name),
             round: failure.round.0,
             time_ms: failure.time_ms,
-            kind: failure.kind.map(|kind| kind.name().into()),
+            kind: failure.kind.map(Into::into),
             message,
             replaced: failure.caused_rollback,
             stays_because: state.rollback_obstacle(slot).filter(|_| may_stay).map(|obstacle| obstacle.to_string()),
@@ -326,7 +337,7 @@ impl FailureView {
 
     /// Whether the policy will fail again with the same inputs. Other faults may come from a busy machine.
     pub fn is_deterministic(&self) -> bool {
-        self.kind.as_deref().and_then(FaultKind::parse).is_none_or(FaultKind::is_deterministic)
+        self.kind.as_ref().and_then(Typed::known).is_none_or(FaultKind::is_deterministic)
     }
 
     /// Which policy failed, when and why, and what follows from it, in one line for messages.
@@ -360,7 +371,7 @@ impl FailureView {
 
     /// What an operator can do about it.
     pub fn hint(&self, slot: Slot) -> String {
-        let limits = self.kind.as_deref().and_then(FaultKind::parse).into_iter().flat_map(FaultKind::limits);
+        let limits = self.kind.as_ref().and_then(Typed::known).into_iter().flat_map(FaultKind::limits);
         let raise: String = limits.map(|limit| format!("raise {limit}, ")).collect();
         let stays = self.stays_because.is_some();
         let last = if self.replaced {
@@ -387,7 +398,8 @@ impl FailureView {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduledView {
     /// Digest of the policy; null if the slot becomes neutral, which happens only below feature level 15.
-    pub digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub digest: Option<Typed<Digest>>,
     /// The policy with its details.
     pub policy: Option<PolicyView>,
     /// The first round that it decides.
@@ -405,7 +417,7 @@ pub struct ScheduledView {
 impl ScheduledView {
     fn of(slot: Slot, scheduled: ScheduledActivation, state: &State) -> Self {
         Self {
-            digest: scheduled.policy.map(|digest| digest.to_string()),
+            digest: scheduled.policy.map(Into::into),
             policy: PolicyView::find(scheduled.policy, PolicyState::Scheduled, state),
             round: scheduled.round.0,
             from_ms: state.round_start_ms(scheduled.round),
@@ -462,19 +474,19 @@ impl PolicyView {
         let is_rollback_target = place == PolicyState::Previous && slot.rollback_target() == Some(*digest);
 
         Self {
-            digest: digest.to_string(),
-            component: row.component.to_string(),
-            config_digest: row.config_digest.to_string(),
+            digest: digest.into(),
+            component: row.component.into(),
+            config_digest: row.config_digest.into(),
             config: serde_json::from_str(&row.config).unwrap_or_else(|_| Value::String(row.config.clone())),
             name: non_empty(&row.description.name),
             version: non_empty(&row.description.version),
             memory_bytes: row.description.memory_bytes,
             memory_schema: non_empty(&row.description.memory_schema),
-            incoming_memory: handover.as_ref().and_then(Handover::incoming_memory).map(|memory| memory.name().into()),
+            incoming_memory: handover.as_ref().and_then(Handover::incoming_memory).map(Into::into),
             handover: handover.map(HandoverView::from),
             rollback_handover: is_rollback_target.then(|| handover_by(Switch::Rollback).into()),
-            transport: row.description.transport.map(|transport| transport.name().into()),
-            state: place.name().into(),
+            transport: row.description.transport.map(Into::into),
+            state: place.into(),
             builtin: builtin::is_builtin(&row.description.name, &row.component),
             replicas: replicas(row, state),
             validators: validators(row, state),

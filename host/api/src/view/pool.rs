@@ -1,13 +1,15 @@
 //! The pool as JSON.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use kernel::checks::exchange::Transport;
 use kernel::checks::pool::{OldCause, OldPool};
-use kernel::{RoundId, State};
+use kernel::{NodeId, RoundId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::typed::Typed;
 
 /// Whether a list of the pool can be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -111,7 +113,8 @@ pub struct PoolView {
     /// The last round that was not suspect; null if there was none.
     pub trusted_round: Option<u64>,
     /// How the active check reaches services without a scheme of their own: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
-    pub transport: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub transport: Option<Typed<Transport>>,
     /// Identifies the cluster and the selected class, labels and list. An absence means a removal only between two
     /// answers with the same scope.
     pub scope: Option<String>,
@@ -127,13 +130,15 @@ pub struct PoolView {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PoolEntryView {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none. Its owner chooses the text.
     pub name: Option<String>,
     /// Class that the operator assigned.
     pub class: u32,
     /// How its service is reached: `http`, `https`, `tcp`, `tls` or `udp`; null if there is no check.
-    pub scheme: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub scheme: Option<Typed<Transport>>,
     /// `host:port`, with an IPv6 address in brackets.
     pub address: String,
     /// An IP address without brackets, or a DNS name that an operator approved or listed.
@@ -163,7 +168,8 @@ pub struct PoolEntryView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PoolCandidate {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Who set its endpoint, and when.
     pub origin: EndpointOrigin,
     /// Whether its approved endpoint is so new that the first check may still be to come.

@@ -1,13 +1,12 @@
 //! The queue of members as JSON.
 
-use std::borrow::Cow;
-
-use kernel::NodeId;
 use kernel::members::Member;
+use kernel::{NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{PageLinks, non_empty};
+use crate::typed::Typed;
 
 /// A member's position in the queue, as of the last settled round.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -15,13 +14,15 @@ pub struct QueueEntry {
     /// Position from 1, in the ping order of the last settled round. The order of the current round is secret.
     pub position: u64,
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// Address that the member reports in its pongs; null if the client may not see addresses.
     pub address: Option<String>,
     /// `good`, `warned`, `suspended`, `banned` or `probation`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
 }
 
 impl QueueEntry {
@@ -29,10 +30,10 @@ impl QueueEntry {
     pub fn of(position: u64, node: &NodeId, member: &Member, shows_addresses: bool) -> Self {
         Self {
             position,
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&member.profile.name),
             address: member.profile.address.clone().filter(|_| shows_addresses),
-            standing: member.hot.standing.name().into(),
+            standing: member.hot.standing.into(),
         }
     }
 }

@@ -1,7 +1,5 @@
 //! How far back a super's history reaches, as JSON and in words.
 
-use std::borrow::Cow;
-
 use crate::text::format_utc;
 use kernel::base::format::{format_duration, rounds};
 use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
@@ -9,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Alert, SinceView, Unit};
+use crate::typed::Typed;
 
 /// How far back the history of this super reaches. Durations assume the present length of a round.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -40,7 +39,8 @@ pub struct HistoryReach {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct HistoryNeed {
     /// `payout` to audit a whole payout period, `statement` to serve the latest statement, or `audit` to audit at all.
-    pub purpose: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub purpose: Typed<Purpose>,
     /// Number of rounds.
     pub rounds: u64,
     /// The duration of these rounds, ms.
@@ -71,7 +71,7 @@ impl HistoryReach {
 impl From<&Reach> for HistoryReach {
     fn from(reach: &Reach) -> Self {
         let need = |need: &Need| HistoryNeed {
-            purpose: need.purpose.name().into(),
+            purpose: need.purpose.into(),
             rounds: need.rounds,
             duration_ms: reach.duration_ms(need.rounds),
         };

@@ -6,12 +6,13 @@ use std::fmt;
 use kernel::State;
 use kernel::base::format::{pluralize, rounds};
 use kernel::members::Member;
-use kernel::members::reliability::{HORIZON_HOURS, MILLION, Past};
+use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past};
 use kernel::round::facts::ConditionCounts;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 
 use super::Conditions;
+use crate::typed::Typed;
 
 /// A share in per cent, from 0 to 100.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
@@ -225,7 +226,8 @@ pub struct ReliabilityView {
     #[serde(flatten)]
     pub forecast: ForecastColumns,
     /// Why there is no forecast: `first_week`, `not_up` or `new`; null if there is one.
-    pub no_forecast: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub no_forecast: Option<Typed<NoForecast>>,
 }
 
 impl ReliabilityView {
@@ -247,7 +249,7 @@ impl ReliabilityView {
             uptime: uptime.collect(),
             with_bans,
             forecast: ForecastColumns::of(member, state),
-            no_forecast: state.forecast(member).err().map(|reason| reason.name().into()),
+            no_forecast: state.forecast(member).err().map(Into::into),
         }
     }
 

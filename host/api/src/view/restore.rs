@@ -1,17 +1,17 @@
 //! The report of a restore from a backup as JSON.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use kernel::supers::restore::hold::MissingRounds;
 use kernel::supers::restore::report::{Difference, EXAMPLES, Finding, RestoreReport, Subject};
-use kernel::{State, Super};
+use kernel::{NodeId, State, Super};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
 use crate::action::{ActionKind, Hint};
 use crate::hint;
+use crate::typed::Typed;
 
 /// The only cure for lost history. Each message about that names it.
 pub fn lost_history_hint() -> Hint {
@@ -47,7 +47,8 @@ pub struct RestoreStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MissingRoundsView {
     /// Public key of the validator.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// The last round that it has checked; 0 if it follows a restore that the cluster does not know, or reports a batch.
@@ -69,7 +70,7 @@ impl MissingRoundsView {
 
     fn of(missing: &MissingRounds, state: &State) -> Self {
         Self {
-            node: missing.validator.to_string(),
+            node: missing.validator.into(),
             name: state.validators.get(&missing.validator).and_then(|row| non_empty(&row.name)),
             checked_round: missing.checked.0,
             settled_round: missing.settled.0,
@@ -81,7 +82,7 @@ impl MissingRoundsView {
     /// The report as a part of a sentence.
     pub fn text(&self) -> String {
         let Self { checked_round, settled_round, .. } = self;
-        let name = self.name.as_ref().unwrap_or(&self.node);
+        let name = self.name.as_deref().unwrap_or(&self.node);
         if let Some(batch) = self.sealed_batch {
             format!("the validator {name} has the certificate of a batch {batch} that the cluster lacks")
         } else if *checked_round == 0 {
@@ -120,7 +121,8 @@ pub struct ChangesAfterBackup {
     /// `maintenance`, `endpoints`, `lists`, `labels`, `classes`, `bans` or `objections`. About the cluster: `approvers`, `requests`, `settings`,
     /// `policies`, `reward_memory`, `supers`, `validators`, `signers`, `operators`, `tokens`, `records`, `history`,
     /// `unconfirmed_restores` or `conflicts`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<Subject>,
     /// Number of changes.
     pub count: u32,
     /// The keys or names of the first 5.
@@ -169,7 +171,7 @@ impl RestoreView {
 impl ChangesAfterBackup {
     fn new(subject: Subject, count: u32, changes: Vec<ChangeAfterBackup>) -> Self {
         let examples = changes.iter().take(EXAMPLES).map(|change| change.subject.clone()).collect();
-        Self { kind: subject.name().into(), count, examples, changes }
+        Self { kind: subject.into(), count, examples, changes }
     }
 }
 

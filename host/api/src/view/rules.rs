@@ -1,9 +1,11 @@
 //! The policies that a follower has received from its super. A super shows more details: see `PoliciesView`.
 
-use std::borrow::Cow;
-
+use kernel::Digest;
+use kernel::members::welcome::ScheduledKind;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::typed::Typed;
 
 /// The active and the scheduled policies; null for a slot about which the node has received nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -31,7 +33,8 @@ pub struct SlotRules {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RuleView {
     /// Digest that identifies the policy.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The policy's version, from its own description.
@@ -42,7 +45,8 @@ pub struct RuleView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ComingRule {
     /// Digest that identifies the policy; null if the slot becomes neutral, which happens only below feature level 15.
-    pub digest: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub digest: Option<Typed<Digest>>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The policy's version, from its own description.
@@ -56,5 +60,6 @@ pub struct ComingRule {
     pub notice_ms: u64,
     /// `scheduled` by an operator, `returned` automatically after the active policy failed too often, or an operator's
     /// `emergency`. Null if this release does not know the reason.
-    pub kind: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub kind: Option<Typed<ScheduledKind>>,
 }

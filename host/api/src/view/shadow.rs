@@ -1,14 +1,15 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
+use kernel::policies::interface::{FaultKind, Slot};
 use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Stop, StopReason, Tally};
 use kernel::replay::worst::{Side, WorstStanding, severity};
-use kernel::{Digest, NodeId, RoundId};
+use kernel::{Digest, NodeId, RoundId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::non_empty;
 use crate::action::ActionKind;
-use std::borrow::Cow;
+use crate::typed::Typed;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -39,7 +40,8 @@ const MAX_MEMBERS: usize = 1_000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ShadowView {
     /// Digest of the simulated policy.
-    pub policy: String,
+    #[schema(value_type = String)]
+    pub policy: Typed<Digest>,
     /// The last settled round when the simulation began.
     pub since_round: u64,
     /// The last simulated round.
@@ -81,7 +83,8 @@ pub struct ShadowStop {
     /// The comparison ends with this round.
     pub round: u64,
     /// `faults`, `not_replayable`, `not_compiled` or `time_limit`.
-    pub reason: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub reason: Typed<StopReason>,
     /// The reason and its remedy, for people.
     pub message: String,
 }
@@ -99,7 +102,7 @@ impl From<Stop> for ShadowStop {
             }
             StopReason::TimeLimit => format!("the super's time for a dry run is over; {dry_run} has no limit"),
         };
-        Self { round: stop.round.0, reason: stop.reason.name().into(), message }
+        Self { round: stop.round.0, reason: stop.reason.into(), message }
     }
 }
 
@@ -128,7 +131,8 @@ pub struct ShadowFault {
     /// The round in which it failed.
     pub round: u64,
     /// Kind of the fault, as in `GET /v1/rounds/{round}`.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<FaultKind>,
     /// Description for people.
     pub message: String,
 }
@@ -137,15 +141,18 @@ pub struct ShadowFault {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DiffersView {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The first round in which its points or standing differed.
     pub first_difference: u64,
     /// Its real standing; null if the cluster has forgotten the member.
-    pub standing: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub standing: Option<Typed<Standing>>,
     /// Its simulated standing.
-    pub shadow_standing: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub shadow_standing: Option<Typed<Standing>>,
     /// Reason for the simulated standing.
     pub shadow_reason: Option<String>,
     /// The worst standing that differed, even if the member has recovered; null if only its points differed.
@@ -163,9 +170,11 @@ pub struct DiffersView {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WorstStandingView {
     /// The standing. A ban that a listed member serves as a suspension is `banned`.
-    pub standing: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub standing: Typed<Standing>,
     /// `candidate` if it had this standing under the simulated policy, `baseline` if under the other one.
-    pub side: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub side: Typed<Side>,
     /// The first round with this difference.
     pub round: u64,
     /// Reason for the standing; null if there is none.
@@ -175,8 +184,8 @@ pub struct WorstStandingView {
 impl From<&WorstStanding> for WorstStandingView {
     fn from(worst: &WorstStanding) -> Self {
         Self {
-            standing: worst.standing.name().into(),
-            side: worst.side.name().into(),
+            standing: worst.standing.into(),
+            side: worst.side.into(),
             round: worst.round.0,
             reason: non_empty(&worst.reason),
         }
@@ -186,7 +195,7 @@ impl From<&WorstStanding> for WorstStandingView {
 impl WorstStandingView {
     /// Such as `banned by the candidate in round 7: too many misses`. `sides` names the baseline and the candidate.
     pub fn text(&self, [baseline, candidate]: [&str; 2]) -> String {
-        let side = if self.side == Side::Candidate.name() { candidate } else { baseline };
+        let side = if self.side == Side::Candidate { candidate } else { baseline };
         let reason = self.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         format!("{} {side} in round {}{reason}", self.standing, self.round)
     }
@@ -218,16 +227,16 @@ impl ShadowView {
             late: simulation.is_partial,
             waits: simulation.is_waiting,
             recent: simulation.recent.iter().map(ShadowRound::of).collect(),
-            ..Self::of(&simulation.tally, simulation.policy.to_string(), &name)
+            ..Self::of(&simulation.tally, simulation.policy, &name)
         }
     }
 
     /// Converts a dry run.
     pub fn from_dry_run(run: &Shadow) -> Self {
-        Self { round: run.settled().0, ..Self::of(run.tally(), run.policy().to_string(), &|node| run.name(node)) }
+        Self { round: run.settled().0, ..Self::of(run.tally(), run.policy(), &|node| run.name(node)) }
     }
 
-    fn of<'a>(tally: &'a Tally, policy: String, name: &dyn Fn(&NodeId) -> &'a str) -> Self {
+    fn of<'a>(tally: &'a Tally, policy: Digest, name: &dyn Fn(&NodeId) -> &'a str) -> Self {
         let mut members: Vec<(&NodeId, &MemberDifference)> = tally.members.iter().collect();
         members.sort_by_key(|(_, row)| {
             let points = row.real_points.minus(row.simulated_points).0;
@@ -236,7 +245,7 @@ impl ShadowView {
         });
 
         Self {
-            policy,
+            policy: policy.into(),
             since_round: tally.since.0,
             round: 0,
             rounds: tally.rounds,
@@ -248,7 +257,7 @@ impl ShadowView {
             shadow: SumsView::of(&tally.simulated),
             fault: tally.fault.as_ref().map(|(round, fault)| ShadowFault {
                 round: round.0,
-                kind: fault.kind.name().into(),
+                kind: fault.kind.into(),
                 message: fault.message.clone(),
             }),
             returned: tally.rollback_round().map(|round| round.0),
@@ -282,11 +291,11 @@ impl SumsView {
 impl DiffersView {
     fn of(node: &NodeId, name: &str, row: &MemberDifference) -> Self {
         Self {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(name),
             first_difference: row.first.0,
-            standing: row.real.map(|standing| standing.name()).map(Into::into),
-            shadow_standing: row.simulated.map(|standing| standing.name()).map(Into::into),
+            standing: row.real.map(Into::into),
+            shadow_standing: row.simulated.map(Into::into),
             shadow_reason: non_empty(&row.reason),
             worst: row.worst.as_ref().map(Into::into),
             points: row.real_points.0,
@@ -313,7 +322,8 @@ impl ShadowRound {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ShadowOf {
     /// Name of the slot.
-    pub slot: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// The differences from the active policy, as computed by this super. Null if no policy is simulated, or the
     /// simulation has not started here.
     pub shadow: Option<ShadowView>,

@@ -1,25 +1,32 @@
 //! The answers to the upload of a policy, as JSON.
 
 use kernel::base::format::{format_duration, pluralize};
-use std::borrow::Cow;
 
+use kernel::policies::IncomingMemory;
+use kernel::policies::interface::Slot;
+use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{ApprovalsView, CheckView, Difference, HandoverView, PolicyAbout, PolicyVerdict, ReplicaView, ShadowView};
 use crate::action::ActionKind;
+use crate::typed::Typed;
 
 /// A staged policy.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct StagedView {
     /// Name of the slot.
-    pub slot: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub slot: Typed<Slot>,
     /// Identifies the policy in later requests, such as its activation.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// SHA-256 of the component's bytes.
-    pub component: String,
+    #[schema(value_type = String)]
+    pub component: Typed<Digest>,
     /// SHA-256 of the config.
-    pub config_digest: String,
+    #[schema(value_type = String)]
+    pub config_digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The policy's version, from its own description.
@@ -30,7 +37,8 @@ pub struct StagedView {
     pub memory_schema: Option<String>,
     /// The memory with which it would begin if it were activated now: `taken_over` from the active policy, `restored`
     /// from a saved memory, or `empty`. Null if it has no memory.
-    pub incoming_memory: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub incoming_memory: Option<Typed<IncomingMemory>>,
     /// More about that memory, and about strikes. Its warnings are also in `warnings`.
     pub handover: Option<HandoverView>,
     /// What the policy would drop, perhaps by mistake: config keys that return to their defaults, and values of labels
@@ -110,7 +118,8 @@ impl Rehearsed {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RemovedView {
     /// Digest that identifies the policy.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
 }
@@ -119,7 +128,8 @@ pub struct RemovedView {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct DryRunView {
     /// Digest that the policy gets if it is staged.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// The policy's name, from its own description.
     pub name: Option<String>,
     /// The policy's version, from its own description.
@@ -151,7 +161,8 @@ pub struct DryRunView {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct TrialView {
     /// Public key of the member.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Its display name; null if it has none.
     pub name: Option<String>,
     /// The endpoint with the check's transport, such as `http://192.0.2.7:80/debian`; null if there is none to dial.

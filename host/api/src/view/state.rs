@@ -126,8 +126,8 @@ impl NodeState {
     }
 
     /// Whether a standing would mislead beside this state, because no policy judges the member.
-    pub fn hides_standing(self, standing: &str, has_served: bool) -> bool {
-        self.is_gone() || standing == Standing::Good.name() && (!has_served || self == Self::Outdated)
+    pub fn hides_standing(self, standing: Option<Standing>, has_served: bool) -> bool {
+        self.is_gone() || standing == Some(Standing::Good) && (!has_served || self == Self::Outdated)
     }
 }
 

@@ -3,10 +3,12 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::points::statement::{HoldingProof, SignedStatement};
+use kernel::{NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{SignatureView, nonzero_round};
+use crate::typed::Typed;
 
 /// The balances and the standing of a key after a round, with the proof that the validators signed them.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -14,7 +16,8 @@ pub struct HoldingView {
     /// Public key of the member or wallet.
     pub node: String,
     /// `good`, `warned`, `suspended`, `banned` or `probation`; null if the key has only a wallet.
-    pub standing: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub standing: Option<Typed<Standing>>,
     /// Strikes, as the ban policy counts them.
     pub strikes: u16,
     /// Last round of a ban or suspension; null if there is none.
@@ -64,7 +67,7 @@ impl HoldingView {
         let holding = &proof.holding;
         Self {
             node: holding.node.to_string(),
-            standing: holding.standing.map(|standing| standing.name().into()),
+            standing: holding.standing.map(Into::into),
             strikes: holding.strikes,
             until_round: nonzero_round(holding.until),
             earned: holding.earned.0,
@@ -120,7 +123,8 @@ pub struct StatementsView {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValidatorProgress {
     /// Public key of the validator.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// The last round that it has checked; null if it has reported none.

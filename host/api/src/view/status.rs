@@ -3,8 +3,10 @@
 use std::borrow::Cow;
 
 use config::Role;
-use kernel::State;
+use kernel::policies::interface::Slot;
+use kernel::round::Presence;
 use kernel::signed_requests::forgery::Forgery;
+use kernel::{Digest, NodeId, Standing, State};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -17,6 +19,7 @@ use super::{
 use crate::action::Hint;
 use crate::directory::ValidatorEntry;
 use crate::problem::ProblemView;
+use crate::typed::Typed;
 
 /// The status of a node.
 ///
@@ -25,11 +28,13 @@ use crate::problem::ProblemView;
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct Status {
     /// The node's public key, 64 hex digits.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// `super`, `follower`, `validator` or `bootstrap`.
-    pub role: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub role: Typed<Role>,
     /// Release version of the software.
     pub version: Cow<'static, str>,
     /// Protocol version of the node.
@@ -37,7 +42,8 @@ pub struct Status {
     /// The cluster, as `id#genesis`; null if the node has not joined one yet.
     pub cluster: Option<String>,
     /// Public key of the leader; null if this node knows none.
-    pub leader: Option<String>,
+    #[schema(value_type = Option<String>)]
+    pub leader: Option<Typed<NodeId>>,
     /// The last settled round, 0 before the first; null if the node does not know it.
     pub round: Option<u64>,
     /// Whether the last settled round is suspect; null before the first, and on nodes that do not know it.
@@ -75,13 +81,13 @@ impl Status {
     fn read(json: &Value) -> Result<Self, serde_json::Error> {
         #[derive(Deserialize)]
         struct CommonFields {
-            node: String,
+            node: Typed<NodeId>,
             name: Option<String>,
-            role: Cow<'static, str>,
+            role: Typed<Role>,
             version: Cow<'static, str>,
             protocol: String,
             cluster: Option<String>,
-            leader: Option<String>,
+            leader: Option<Typed<NodeId>>,
             round: Option<u64>,
             suspect: Option<bool>,
             uptime_ms: u64,
@@ -104,7 +110,7 @@ impl Status {
             record_fee,
         } = CommonFields::deserialize(json)?;
 
-        let is = |wanted: Role| role == wanted.name();
+        let is = |wanted: Role| role == wanted;
         let group = is(Role::Super).then(|| GroupStatus::deserialize(json)).transpose()?;
         let own = is(Role::Follower).then(|| OwnStatus::deserialize(json)).transpose()?;
         let validator = is(Role::Validator).then(|| ValidatorStatus::deserialize(json)).transpose()?;
@@ -157,7 +163,8 @@ pub struct GroupStatus {
     /// Number of followers that are connected to this super.
     pub connected: usize,
     /// Slots whose moves are paused until an operator accepts them.
-    pub held: Vec<Cow<'static, str>>,
+    #[schema(value_type = Vec<String>)]
+    pub held: Vec<Typed<Slot>>,
     /// Limits that an operator has lowered so far that a policy's answers are rejected. Until such a limit is raised
     /// again, the decisions of that policy are neutral: they change nothing.
     pub refused_by: Vec<String>,
@@ -250,7 +257,8 @@ pub struct Refusals {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct RefusedNode {
     /// Its key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// The name that it gives itself; null if it has none.
     pub name: Option<String>,
     /// Whether it has ever joined.
@@ -292,11 +300,13 @@ impl BackupStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ForgeryView {
     /// Public key of the super, as the leader recorded it.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// Public key of the leader at the latest forgery. A dishonest leader can record another super than itself.
-    pub leader: String,
+    #[schema(value_type = String)]
+    pub leader: Typed<NodeId>,
     /// Number of its forgeries.
     pub count: u64,
     /// Time of the latest one, ms since 1970.
@@ -309,9 +319,9 @@ impl ForgeryView {
     /// Converts the forgeries of one super.
     pub fn of(forgery: &Forgery, state: &State) -> Self {
         Self {
-            node: forgery.via.to_string(),
+            node: forgery.via.into(),
             name: name_of(state, &forgery.via),
-            leader: forgery.leader.to_string(),
+            leader: forgery.leader.into(),
             count: forgery.count,
             time_ms: forgery.time_ms,
             kind: forgery.kind.clone(),
@@ -375,7 +385,8 @@ pub struct ValidatorStatus {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SigningPolicyView {
     /// The digest of its component and its config.
-    pub digest: String,
+    #[schema(value_type = String)]
+    pub digest: Typed<Digest>,
     /// Its name and version; null unless it runs on this validator.
     pub name: Option<String>,
 }
@@ -398,7 +409,8 @@ pub struct OwnStatus {
     /// Its latest 5 outages, the newest first.
     pub outages: Vec<OutageView>,
     /// `good`, `warned`, `suspended`, `banned`, `probation`.
-    pub standing: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub standing: Option<Typed<Standing>>,
     /// Why it has its standing.
     pub reason: Option<String>,
     /// Points earned and not claimed yet.
@@ -410,7 +422,8 @@ pub struct OwnStatus {
     /// Estimated earliest return from a suspension or ban, ms since 1970.
     pub earliest_return: Option<u64>,
     /// `up` or `down` in the last settled round; null also if it did not serve, and had an excuse.
-    pub presence: Option<Cow<'static, str>>,
+    #[schema(value_type = Option<String>)]
+    pub presence: Option<Typed<Presence>>,
     /// The active and scheduled policies; null if no super has sent them.
     pub rules: Option<RulesView>,
     /// The supers that it is connected to.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{NetworkHealth, NodeState};
+use crate::typed::Typed;
 
 /// Counts over all members.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
@@ -113,7 +114,8 @@ impl std::fmt::Display for NodeCounts {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HeldMember {
     /// The member's public key.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// Number of strikes.
@@ -129,7 +131,7 @@ impl HeldMember {
     pub fn first_of(state: &State) -> Vec<Self> {
         let held = state.held_members().into_iter().take(Self::LISTED);
         held.map(|(node, member)| Self {
-            node: node.to_string(),
+            node: node.into(),
             name: super::non_empty(&member.profile.name),
             strikes: member.hot.strikes,
         })

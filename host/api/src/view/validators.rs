@@ -1,9 +1,11 @@
 //! The set of validators as JSON.
 
+use kernel::NodeId;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::RecordRange;
+use crate::typed::Typed;
 
 /// The set of validators, and the state of the records.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -57,7 +59,8 @@ pub struct UnsealedView {
     /// Number of the batch.
     pub batch: u64,
     /// Public key of the validator that tried to collect the signatures last.
-    pub collector: String,
+    #[schema(value_type = String)]
+    pub collector: Typed<NodeId>,
     /// Which signatures are missing, and why.
     pub reason: String,
 }
@@ -66,7 +69,8 @@ pub struct UnsealedView {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ValidatorView {
     /// Public key of the validator.
-    pub node: String,
+    #[schema(value_type = String)]
+    pub node: Typed<NodeId>,
     /// Display name; null if it has none.
     pub name: Option<String>,
     /// gRPC address, `host:port`.

@@ -1,12 +1,11 @@
 //! A super's verdict on a candidate policy, and the rules for what follows from it.
 
-use std::borrow::Cow;
-
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::Rehearsed;
 use crate::kinds::ConcernKind;
+use crate::typed::Typed;
 
 /// What speaks against activating a policy now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -20,7 +19,8 @@ pub struct PolicyVerdict {
 pub struct PolicyConcern {
     /// `faults`, `pays_nobody`, `excludes_most`, `fails_every_node`, `replaces_scheduled`, `replaced_after_faults`,
     /// `no_result` or `other`. A later release may have more.
-    pub kind: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub kind: Typed<ConcernKind>,
     /// What would happen, and what to do about it.
     pub text: String,
 }
@@ -28,14 +28,14 @@ pub struct PolicyConcern {
 impl PolicyConcern {
     /// A concern with this sentence, which has no final full stop.
     pub fn new(kind: ConcernKind, text: impl Into<String>) -> Self {
-        Self { kind: kind.name().into(), text: text.into() }
+        Self { kind: kind.into(), text: text.into() }
     }
 
     /// Whether it makes the edit of a config file wait. Nobody is there to answer a question, so only harm that the
     /// policy itself would do counts, or the lack of a result.
     pub fn holds_file_edit(&self) -> bool {
         matches!(
-            ConcernKind::parse(&self.kind),
+            self.kind.known(),
             Some(
                 ConcernKind::Faults
                     | ConcernKind::PaysNobody
@@ -62,7 +62,7 @@ impl PolicyVerdict {
 
     /// The first concern of this kind.
     pub fn find(&self, kind: ConcernKind) -> Option<&PolicyConcern> {
-        self.concerns.iter().find(|concern| concern.kind == kind.name())
+        self.concerns.iter().find(|concern| concern.kind == kind)
     }
 
     /// The sentence of each concern.

@@ -94,7 +94,7 @@ fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> St
             field(&entry.name),
             short(&entry.node),
             field(&entry.class),
-            field(&entry.scheme.clone().or_else(|| pool.transport.as_deref().map(Into::into))),
+            field(&entry.scheme.clone().or_else(|| pool.transport.clone())),
             format!("{}{}", field(&entry.address), if entry.old { " (old)" } else { "" }),
             field(&entry.path),
             field(&entry.server_name),

@@ -2,8 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use super::resolve::known_key;
 use api::payload::Payload;
 use api::problem::Code;
+use api::typed::Typed;
 use api::view::{NodeDetail, NodeView};
 use clap::{Arg, ArgAction, Args};
 use kernel::NodeId;
@@ -206,7 +208,7 @@ pub(crate) async fn owned_nodes(api: &ApiClient, owner: NodeId) -> Result<Vec<No
 }
 
 pub(crate) fn node_key(node: &NodeView) -> Result<NodeId, Failure> {
-    NodeId::parse(&node.node).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
+    known_key(&node.node)
 }
 
 pub(crate) fn only_node(nodes: &[NodeView]) -> Result<NodeId, Failure> {
@@ -221,9 +223,9 @@ pub(crate) fn only_node(nodes: &[NodeView]) -> Result<NodeId, Failure> {
 
 /// Checks that `signer` owns a node whose owner key is `owner`. The cluster would refuse the request too, but only
 /// after a file has been to the key and back.
-pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) -> Result<(), Failure> {
+pub(crate) fn check_signer(node: NodeId, owner: Option<&Typed<NodeId>>, signer: NodeId) -> Result<(), Failure> {
     let (message, hint) = match owner {
-        Some(owner) if owner != signer.to_string() => (
+        Some(owner) if *owner != signer => (
             format!("the key {owner} owns this node, and must sign the request"),
             format!("name it with --owner-key FILE --node {}", node.short()),
         ),
@@ -236,7 +238,7 @@ pub(crate) fn check_signer(node: NodeId, owner: Option<&str>, signer: NodeId) ->
         Some(_) | None => return Ok(()),
     };
 
-    let signer = owner.map_or_else(|| node.to_string(), Into::into);
+    let signer = owner.map_or_else(|| node.to_string(), ToString::to_string);
     Err(Failure::new(message, hint).with("signer", signer).with_code(Code::WrongSigner))
 }
 
@@ -260,7 +262,7 @@ impl Owner<'_> {
             let hint = format!("`pingward explain {}` says how to prove ownership", self.node.short());
             return Err(Failure::new(message, hint).with_code(Code::NoOwner));
         }
-        let check = |detail: &NodeDetail| check_signer(self.node, detail.node.owner.as_deref(), self.signer.id());
+        let check = |detail: &NodeDetail| check_signer(self.node, detail.node.owner.as_ref(), self.signer.id());
         self.detail.as_ref().map_or(Ok(()), check)
     }
 

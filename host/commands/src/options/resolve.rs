@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Code;
+use api::typed::Typed;
 use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
@@ -25,7 +26,7 @@ const NAMES_PER_REQUEST: usize = 50;
 const UNKNOWN_NAME: &str = "unknown_name";
 
 /// The key and the display name or URL of a node.
-type Candidate = (String, Option<String>);
+type Candidate = (Typed<NodeId>, Option<String>);
 
 /// What a user wrote to name a node.
 struct NodeName<'a> {
@@ -89,7 +90,7 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
         }
 
         // Commands concern followers and supers. A validator or bootstrap node on the same machine may have the same name.
-        let has_standard_role = |node: &NodeView| matches!(Role::parse(&node.role), Some(Role::Follower | Role::Super));
+        let has_standard_role = |node: &NodeView| matches!(node.role.known(), Some(Role::Follower | Role::Super));
         if matches.iter().any(has_standard_role) {
             matches.retain(has_standard_role);
         }
@@ -125,7 +126,7 @@ pub fn nodes<'a>(api: &'a ApiClient, texts: &'a [String]) -> BoxFuture<'a, Resul
                         api.read(&format!("/v1/nodes/{key}")).await?
                     }
                 };
-                found.insert(view.node.clone(), view);
+                found.insert(view.node.to_string(), view);
             }
         }
         Ok(found.into_values().collect())
@@ -228,9 +229,7 @@ fn unknown_name(text: &str, list: &str) -> Failure {
 /// `matches` is not empty.
 fn single_match(text: &str, matches: &[Candidate]) -> Result<NodeId, Failure> {
     match matches {
-        [(key, _)] => {
-            NodeId::parse(key).map_err(|error| Failure::plain(format!("the node's answer has an invalid key: {error}")))
-        }
+        [(key, _)] => known_key(key),
         several => {
             let mut message = format!("`{text}` matches {} nodes:", several.len());
             for (key, name) in several.iter().take(MAX_LISTED) {
@@ -242,6 +241,11 @@ fn single_match(text: &str, matches: &[Candidate]) -> Result<NodeId, Failure> {
             Err(Failure::new(message, "use the key, or more digits of it; for a listed node, its URL works too"))
         }
     }
+}
+
+/// The key that an answer names.
+pub(crate) fn known_key(key: &Typed<NodeId>) -> Result<NodeId, Failure> {
+    key.known().ok_or_else(|| Failure::plain(format!("the node's answer has an invalid key: {}", field(key))))
 }
 
 #[cfg(test)]

@@ -130,7 +130,7 @@ impl Claims<'_> {
     async fn check(&self, node: NodeId) -> Result<u64, Failure> {
         let account = if self.options.sign.is_offline() { None } else { account(&self.api, node).await? };
         if let Some(member) = account.as_ref().filter(|account| account.earned.is_some()) {
-            check_signer(node, member.owner.as_deref(), self.signer())?;
+            check_signer(node, member.owner.as_ref(), self.signer())?;
         }
         if let Amount::Exactly(points) = self.amount {
             check_earned(account.as_ref(), points, self.options.sequence)?;
@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_claim_is_shown_as_pairs() {
-        let answer = Paid { claim: String::new(), paid: 10, earned: 5, wallet: 9, repeated: false };
+        let answer = Paid { claim: Default::default(), paid: 10, earned: 5, wallet: 9, repeated: false };
         assert_eq!(claim_text(&answer), "claimed  10\nbalance  5\nwallet   9\n");
     }
 }

@@ -90,7 +90,7 @@ impl SetOwner {
 
         let owner = self.request.connect(api, signer, node).await?;
         // A repeated command succeeds, although its first signer has lost the node.
-        if let Some(detail) = owner.detail.as_ref().filter(|detail| detail.node.owner == Some(new_key.to_string())) {
+        if let Some(detail) = owner.detail.as_ref().filter(|detail| detail.node.owner == Some(new_key.into())) {
             let answer = api::view::to_json(&ownership(&detail.node));
             return owner.output().show(&answer, |_: &Ownership| format!("{new_key} owns {} already\n", owner.name()));
         }

@@ -223,7 +223,7 @@ async fn next_own_window(owner: &Owner<'_>) -> Result<Option<MaintenanceWindow>,
 }
 
 fn is_own_and_open(window: &MaintenanceWindow) -> bool {
-    !window.is_by_operator() && window.status != WindowStatus::Over.name()
+    !window.is_by_operator() && window.status != WindowStatus::Over
 }
 
 /// Whether `maintenance end` concerns a node with this next window. A repeated command must not cancel the planned windows

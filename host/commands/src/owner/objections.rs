@@ -1,6 +1,7 @@
 //! `objections`: shows objections, and lets the operator answer them.
 
 use api::request::ObjectionAnswerBody;
+use api::typed::Typed;
 use api::view::{self, NodeDetail, ObjectionView};
 use clap::{Args, Subcommand};
 use http::Method;
@@ -117,18 +118,15 @@ fn answer_text(node: &str, answered: &ObjectionView, detail: Option<&NodeDetail>
     let status = field(&answered.status);
     let Some(detail) = detail else { return format!("{status} the objection\n") };
 
-    let effect = match detail.node.standing.as_deref() {
-        _ if answered.status != ObjectionStatus::Accepted.name() => "keeps its standing".into(),
-        Some(standing) if standing == Standing::Good.name() => "is in good standing".into(),
-        standing => format!("keeps the standing `{}`, which comes from a later decision", standing.unwrap_or("-")),
+    let effect = match &detail.node.standing {
+        _ if answered.status != ObjectionStatus::Accepted => "keeps its standing".into(),
+        Some(standing) if *standing == Standing::Good => "is in good standing".into(),
+        standing => format!("keeps the standing `{}`, which comes from a later decision", field(standing)),
     };
 
     let mut text = format!("{status} the objection: {node} {effect}\n");
-    for open in detail
-        .earlier_objections
-        .iter()
-        .chain(&detail.objection)
-        .filter(|other| other.status == ObjectionStatus::Open.name())
+    for open in
+        detail.earlier_objections.iter().chain(&detail.objection).filter(|other| other.status == ObjectionStatus::Open)
     {
         let number = field(&open.number);
         text.push_str(&format!(
@@ -154,8 +152,7 @@ fn table(page: &view::Objections) -> Columns {
 /// Names the decision that an objection contests.
 fn contested_text(objection: &ObjectionView) -> String {
     let of_round = objection.contested_round.map_or_else(String::new, |round| format!(" of round {round}"));
-    let decision = match (objection.contested_until_round, objection.contested_standing.as_deref().map(Standing::parse))
-    {
+    let decision = match (objection.contested_until_round, objection.contested_standing.as_ref().map(Typed::known)) {
         (Some(until), _) => format!("the ban through round {until}"),
         (None, Some(Some(Standing::Suspended))) => format!("the suspension{of_round}"),
         (None, Some(Some(Standing::Probation))) => format!("the past ban{of_round}"),

@@ -1,5 +1,6 @@
 //! `pingward forecast`: shows which nodes are likely to go down, and learns the constants of the forecast.
 
+use api::typed::Typed;
 use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, ScoredConstants};
 use clap::{Args, Subcommand};
 use kernel::members::reliability::NoForecast;
@@ -130,7 +131,7 @@ fn horizon(text: &str) -> Result<String, &'static str> {
 }
 
 fn owner_text(answer: &NodeForecast) -> String {
-    let missing = answer.figures.no_forecast.as_deref().and_then(NoForecast::parse).map(|reason| match reason {
+    let missing = answer.figures.no_forecast.as_ref().and_then(Typed::known).map(|reason| match reason {
         NoForecast::FirstWeek => "Forecasts begin when the cluster has observed its nodes for a week.",
         NoForecast::NotUp => "The node has no forecast, because it is not up.",
         NoForecast::New => "The node gets a forecast once it has been up at the end of an hour.",

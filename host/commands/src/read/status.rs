@@ -2,11 +2,12 @@
 
 mod network;
 
+use api::typed::Typed;
 use api::view::{
     self, Alert, ClusterAlerts, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules,
 };
 use clap::Args;
-use kernel::PolicyEventKind;
+use kernel::members::welcome::ScheduledKind;
 use kernel::records::budget::Budget;
 use network::Network;
 
@@ -174,12 +175,12 @@ type Rows = Vec<(&'static str, String)>;
 /// `settled` is the last settled round that the follower knows.
 fn follower_rows(own: &OwnStatus, settled: Option<u64>) -> Rows {
     let has_served = !own.outages.iter().any(|outage| outage.never_served && outage.until_ms.is_none());
-    let is_hidden = |standing: &str| own.state.state.is_some_and(|state| state.hides_standing(standing, has_served));
+    let is_hidden = |standing| own.state.state.is_some_and(|state| state.hides_standing(standing, has_served));
 
     let mut rows = state::rows(&own.state);
     rows.extend(own.state.state_cure.as_ref().map(|cure| ("cure", field(cure))));
     rows.extend([
-        ("standing", field(&own.standing.clone().filter(|standing| !is_hidden(standing)))),
+        ("standing", field(&own.standing.clone().filter(|standing| !is_hidden(standing.known())))),
         ("reason", field(&own.reason)),
         ("balance", field(&own.earned)),
         ("wallet", field(&own.wallet)),
@@ -326,7 +327,9 @@ fn policy_rows(rules: Option<&RulesView>, settled: Option<u64>) -> Rows {
             continue;
         };
 
-        let words = active.as_ref().map(|policy| [policy.name.as_ref(), policy.version.as_ref(), Some(&policy.digest)]);
+        let words = active
+            .as_ref()
+            .map(|policy| [policy.name.as_deref(), policy.version.as_deref(), Some(policy.digest.as_str())]);
         rows.push((name, policy_text(words.unwrap_or_default())));
         rows.extend(scheduled.as_ref().map(|scheduled| ("scheduled", scheduled_policy_text(scheduled, settled))));
     }
@@ -334,8 +337,8 @@ fn policy_rows(rules: Option<&RulesView>, settled: Option<u64>) -> Rows {
 }
 
 /// A policy's name, version and digest, or a text for a slot without a policy.
-fn policy_text(words: [Option<&String>; 3]) -> String {
-    let words: Vec<&str> = words.into_iter().flatten().map(String::as_str).collect();
+fn policy_text(words: [Option<&str>; 3]) -> String {
+    let words: Vec<&str> = words.into_iter().flatten().collect();
     if words.is_empty() { "none, so this slot decides nothing".into() } else { words.join(" ") }
 }
 
@@ -349,13 +352,16 @@ fn scheduled_policy_text(scheduled: &ComingRule, settled: Option<u64>) -> String
         None => String::new(),
     };
 
-    let why = match kind.as_deref().and_then(PolicyEventKind::parse) {
-        Some(PolicyEventKind::Returned) => ", because the active policy failed too often",
-        Some(PolicyEventKind::Emergency) => ", in an emergency",
+    let why = match kind.as_ref().and_then(Typed::known) {
+        Some(ScheduledKind::Returned) => ", because the active policy failed too often",
+        Some(ScheduledKind::Emergency) => ", in an emergency",
         _ => "",
     };
 
-    format!("from round {round} on{when}{why}: {}", policy_text([name, version, digest].map(Option::as_ref)))
+    format!(
+        "from round {round} on{when}{why}: {}",
+        policy_text([name.as_deref(), version.as_deref(), digest.as_deref()])
+    )
 }
 
 #[cfg(test)]

@@ -169,7 +169,7 @@ fn note_in_terminal(text: &str) {
 async fn read_node(api: &ApiClient) -> Result<Option<(NodeId, SigningContext)>, Failure> {
     let Some(status) = unless_private(api.read::<Status>("/v1/status").await)? else { return Ok(None) };
     let signing = SigningContext::of(&status, system_time_ms())?;
-    Ok(NodeId::parse(&status.node).ok().map(|node| (node, signing)))
+    Ok(status.node.known().map(|node| (node, signing)))
 }
 
 /// The hint for a file that is compared with records, and is too long to be one.

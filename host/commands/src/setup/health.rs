@@ -126,7 +126,7 @@ async fn refuse_other_node(config: &Config, api: &ApiClient) -> Result<(), Failu
     // A node that is stopped, starting or private has no status. The probe then decides.
     let Ok(status) = api.read::<Status>("/v1/status").await else { return Ok(()) };
     let is_own = match NodeKey::load(&config.key_file) {
-        Ok(key) => status.node == key.id().to_string(),
+        Ok(key) => status.node == key.id(),
         // Other users cannot read the key.
         Err(_) => status.name.as_ref().is_none_or(|name| *name == config.name),
     };

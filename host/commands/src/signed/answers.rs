@@ -78,7 +78,7 @@ pub fn approvers_text(answer: &ApproversView) -> String {
     }
 
     let mut columns = Columns::new(&["name", "key"]);
-    answer.keys.iter().for_each(|approver| columns.row([approver.name.clone(), approver.key.clone()]));
+    answer.keys.iter().for_each(|approver| columns.row([approver.name.clone(), field(&approver.key)]));
     let requests: String =
         answer.requests.iter().map(|request| format!("\n{}", change_request_text(request))).collect();
 

@@ -82,8 +82,8 @@ impl PolicyChange {
         let notice = self.notice();
         PolicyEvent {
             time_ms,
-            slot: self.slot.name().into(),
-            policy: policy.map(|policy| policy.digest.to_string()),
+            slot: self.slot.into(),
+            policy: policy.map(|policy| policy.digest.into()),
             name: policy.and_then(|policy| non_empty(&policy.name)),
             what: self.name().into(),
             round: self.round.map(|round| round.0),
@@ -131,13 +131,13 @@ impl ScheduledChange {
             round: self.scheduled.round.0,
             notice_rounds: self.notice.rounds,
             notice_ms: self.notice.ms,
-            kind: self.scheduled.kind.map(|kind| kind.name().into()),
+            kind: self.scheduled.kind.map(Into::into),
         }
     }
 }
 
 fn rule_view(policy: &PolicyName) -> RuleView {
-    RuleView { digest: policy.digest.to_string(), name: non_empty(&policy.name), version: non_empty(&policy.version) }
+    RuleView { digest: policy.digest.into(), name: non_empty(&policy.name), version: non_empty(&policy.version) }
 }
 
 impl KnownPolicies {

@@ -215,8 +215,7 @@ pub async fn run(
         }
         if let Some(report) = view.current_status() {
             next.warning = report.warning.as_ref().map(|warning| warning.text.clone());
-            next.warning_causes =
-                report.warning.iter().flat_map(|warning| &warning.causes).map(|cause| cause.name().into()).collect();
+            next.warning_causes = report.warning.iter().flat_map(|warning| &warning.causes).map(Into::into).collect();
             next.certificate_until_ms = report.warning.as_ref().and_then(Warning::certificate_until_ms);
             if report.status.presence != Presence::Up {
                 next.keep_warning_of(&reported.condition);

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use api::directory::Directory;
 use api::problem::Problem;
+use api::typed::Typed;
 use api::view::{self, OwnStatus};
 use api::view::{Check, HealthView, MaintenanceWindow, MemberChecks, ServiceView, Status};
 use axum::Json;
@@ -117,13 +118,13 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
     let status = OwnStatus {
         state: follower.state(),
         outages,
-        standing: standing.map(|own| own.standing.name().into()),
+        standing: standing.map(|own| own.standing.into()),
         reason: standing.and_then(|own| view::non_empty(own.reason)),
         earned: last_status.map(|last| last.status.earned.0),
         wallet: last_status.map(|last| last.status.wallet.0),
         warning: current_status.and_then(|last| last.warning.as_ref().map(|warning| warning.text.clone())),
         earliest_return: standing.and_then(|own| own.until_ms),
-        presence: current_status.and_then(|last| last.status.presence.name()).map(Into::into),
+        presence: current_status.and_then(|last| Typed::observed(last.status.presence)),
         rules: follower.policies.as_ref().map(KnownPolicies::view),
         connected_to: connected_supers(&follower),
         refused: follower.refused.as_ref().map(|refused| refusal_problem(refused, addresses).view(None)),
@@ -140,7 +141,7 @@ fn follower_status(part: &FollowerPart, common: Status, addresses: Addresses) ->
 
     Status {
         cluster: follower.cluster.as_ref().map(ToString::to_string),
-        leader: follower.leader.map(|leader| leader.to_string()),
+        leader: follower.leader.map(Into::into),
         round: last_status.map(|last| last.status.round.0),
         own: Some(status),
         ..common

@@ -175,7 +175,7 @@ async fn change_group(
     let members = app.part.group.members().ok().filter(|_| is_current);
     let failure_tolerance = members.and_then(|members| failure_tolerance(&members));
 
-    Ok(ChangeResponse(status, MemberChanged { node: node.to_string(), replica, failure_tolerance }))
+    Ok(ChangeResponse(status, MemberChanged { node: node.into(), replica, failure_tolerance }))
 }
 
 /// How many of the voters that answer can fail while a majority remains; `None` if it is unknown which ones answer.
@@ -325,7 +325,7 @@ fn member_view(
     state: &kernel::State,
 ) -> MemberView {
     MemberView {
-        node: member.key.to_string(),
+        node: member.key.into(),
         name: name_of(state, &member.key).or_else(|| non_empty(&member.name)),
         address: member.address.clone(),
         replica: member.replica,

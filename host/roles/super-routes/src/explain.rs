@@ -21,6 +21,8 @@ mod stored;
 mod tests;
 
 use api::action::Action;
+use api::kinds::RecentRound;
+use api::typed::Typed;
 use api::view::explanation::{
     Explanation, OthersHit, PolicyPart, RoundExcuse, SeenView, SightingView, Situation, ThresholdView, VerdictView,
 };
@@ -46,7 +48,7 @@ use last_failure::{read_last_failure, round_to_search};
 use rest::access::Caller;
 use store::{Store, StoreError};
 pub use stored::StoredChecks;
-use stored::{Others, RecentRound, StoredRound, read_member_grounds, reasons_of};
+use stored::{Others, StoredRound, read_member_grounds, reasons_of};
 use supernode::outages::OutageReader;
 use supernode::read_state::ReadState;
 
@@ -227,21 +229,21 @@ pub fn explain(
         let pool = PoolPlace::of(&node, &member, shows_addresses, state);
 
         Explanation {
-            node: node.to_string(),
+            node: node.into(),
             name: non_empty(&member.profile.name),
             round: stored.round.0,
             summary: stored.record.as_ref().map(RoundSummary::of),
             seen: stored.grounds.as_ref().map(|grounds| seen(grounds, explained_checks, state)),
             reported: policies.readings.filter(|_| caller.sees_readings(&node, public_inputs, state)),
-            observation: stored.facts.map(|facts| facts.observation.name().into()),
-            condition: stored.facts.map(|facts| facts.condition.name().into()),
+            observation: stored.facts.map(|facts| facts.observation.into()),
+            condition: stored.facts.map(|facts| facts.condition.into()),
             excuse: stored.facts.and_then(|facts| facts.excuse).map(|excuse| RoundExcuse::of(excuse, state)),
-            recent: stored.recent.iter().map(|seen| seen.name().into()).collect(),
+            recent: stored.recent.iter().map(Into::into).collect(),
             last_up_round: nonzero_round(stored.last_up),
             check_policy: policies.check,
             ban_policy: policies.ban,
             verdict: policies.verdict,
-            exceptions: stored.exceptions.iter().map(|exception| exception.name().into()).collect(),
+            exceptions: stored.exceptions.iter().map(Into::into).collect(),
             reward_policy: policies.reward,
             points: stored.reward.map(|reward| reward.points),
             moves: stored.moves.iter().map(|moved| MoveView::of(moved, state)).collect(),
@@ -250,7 +252,7 @@ pub fn explain(
                 state: row.into(),
                 warning: observation.warning().map(|warning| warning.text),
                 warnings: NodeWarning::all_of(&member, &observation, state),
-                held: stored.last_held.filter(|_| is_still_held(&member, state)).map(|held| held.name().into()),
+                held: stored.last_held.filter(|_| is_still_held(&member, state)).map(Into::into),
                 refused: observation.refusal.as_ref().and_then(|refusal| refusal.limit.clone()),
                 refusal: observation.refusal.clone().map(|it| RefusalView { code: it.code.into(), reason: it.reason }),
                 checks: latest_checks,
@@ -304,7 +306,7 @@ impl PolicyAnswers {
         // The answer of a policy that has a fault is stored, but had no effect.
         let had_effect = ban.as_ref().is_some_and(|part| part.fault.is_none());
         let verdict = verdict.filter(|_| had_effect).map(|verdict| VerdictView {
-            standing: verdict.standing.name().into(),
+            standing: verdict.standing.into(),
             strikes: verdict.strikes,
             rounds: Some(verdict.rounds).filter(|rounds| *rounds > 0 && verdict.standing.is_excluded()),
         });
@@ -447,14 +449,14 @@ fn policy_part(
     let fault = part.and_then(|part| part.fault.as_ref());
 
     Ok(Some(PolicyPart {
-        policy: digest.to_string(),
+        policy: digest.into(),
         name: description.and_then(|description| non_empty(&description.name)),
         version: description.and_then(|description| non_empty(&description.version)),
         config: row.as_ref().and_then(|row| serde_json::from_str(&row.config).ok()),
         reason: description
             .filter(|_| fault.is_none())
             .and_then(|description| non_empty(description.reason_text(reason))),
-        fault: fault.map(|fault| FaultView { kind: fault.kind.name().into(), message: fault.message.clone() }),
+        fault: fault.map(|fault| FaultView { kind: fault.kind.into(), message: fault.message.clone() }),
     }))
 }
 
@@ -495,7 +497,7 @@ fn observer_name(sightings: &[Sighting], seat: Seat, state: &State) -> Option<St
 fn sighting_view(sighting: &Sighting, state: &State) -> SightingView {
     SightingView {
         seat: sighting.seat.0,
-        node: sighting.observer.map(|node| node.to_string()),
+        node: sighting.observer.map(Into::into),
         name: sighting.observer.and_then(|node| name_of(state, &node)),
         result: match sighting.result {
             PingResult::Answered => "answered".into(),
@@ -512,7 +514,7 @@ fn seen(grounds: &Grounds, checks: Option<MemberChecks>, state: &State) -> SeenV
     let facts = fact::NAMES.into_iter().enumerate().filter(|(bit, _)| grounds.facts & 1 << bit != 0);
 
     SeenView {
-        presence: grounds.presence.name().map(Into::into),
+        presence: Typed::observed(grounds.presence),
         facts: facts.map(|(_, name)| name.into()).collect(),
         supers: sightings.map(|sighting| sighting_view(sighting, state)).collect(),
         checks,
@@ -536,7 +538,7 @@ fn situation_of(
     let hot = &member.hot;
     let until_round = if hot.standing.is_excluded() { nonzero_round(hot.until) } else { None };
     let thresholds = outlook.thresholds.iter().map(|threshold| ThresholdView {
-        standing: threshold.standing.name().into(),
+        standing: threshold.standing.into(),
         misses: threshold.misses,
         in_ms: threshold.in_ms,
     });
@@ -551,19 +553,19 @@ fn situation_of(
         pays: state.pays_points(),
         number_labels: labels.filter_map(|key| member.label(&key).map(|value| (key, value.to_owned()))).collect(),
         round: settled.0,
-        observation: latest.observation.name().into(),
-        condition: latest.condition.name().into(),
+        observation: latest.observation.into(),
+        condition: latest.condition.into(),
         excuse: RoundExcuse::of_last_round(member, latest, state),
         last_served_ms: last_success_ms(member, state),
-        standing: hot.standing.name().into(),
+        standing: hot.standing.into(),
         strikes: hot.strikes,
         reason: non_empty(&member.profile.reason),
         out: hot.queue_state.is_out(),
         retired: member.retirement().is_some(),
         expelled: KeyView::of(node, state).filter(|_| state.check_key(node) == Err(AdmissionError::Expelled)),
         list: ListMembership::of(member),
-        owner: member.owner_key().map(|key| key.to_string()),
-        next_key: state.next_key(node).map(|key| key.to_string()),
+        owner: member.owner_key().map(Into::into),
+        next_key: state.next_key(node).map(Into::into),
         payout_address: member.payout_address().map(|address| address.shown(caller.sees_payout_address(node, state))),
         paid_out: member.paid_out().0,
         former_keys: FormerKey::all_of(member),
@@ -573,7 +575,7 @@ fn situation_of(
         pool_return_round: None,
         checks: None,
         maintenance: MaintenanceWindow::next(member, state.meta.stamp_ms, state),
-        objection: member.objection().map(|objection| objection.status().name().into()),
+        objection: member.objection().map(|objection| objection.status().into()),
         may_object,
         may_object_ms: pause_end_ms
             .filter(|ms| !may_object && *ms > state.meta.stamp_ms && member.retirement().is_none()),
@@ -588,7 +590,7 @@ fn situation_of(
         refusal: None,
         thresholds: thresholds.collect(),
         rounds_ahead: outlook.rounds,
-        held_ahead: outlook.lasting_hold().map(|held| held.name().into()),
+        held_ahead: outlook.lasting_hold().map(Into::into),
         suspect_ahead: outlook.ends_suspect,
     }
 }

@@ -114,7 +114,7 @@ pub async fn schedule_change(
             EffectiveFrom { round: round.0, memory_empty, strikes_reset, cancelled: None }
         }
         Reply::Cancelled { policy, next } => {
-            let cancelled = policy.map(|policy| policy.to_string());
+            let cancelled = policy.map(Into::into);
             EffectiveFrom { round: next.0, memory_empty: 0, strikes_reset: 0, cancelled }
         }
         other => return Err(unexpected_reply(&other)),

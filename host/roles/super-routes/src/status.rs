@@ -1,10 +1,10 @@
 //! A super's answers to the routes of status, readiness and metrics.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use api::action::ActionKind;
 use api::problem::Problem;
+use api::typed::Typed;
 use api::view::{
     self, BackupStatus, Check, ChecksStatus, ForgeryView, GroupStatus, HistoryReach, NetworkForecast, RoundChecks,
     Status,
@@ -48,7 +48,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
         let settled = view::nonzero_round(meta.settled);
         Status {
             cluster: state.is_created().then(|| meta.cluster.to_string()),
-            leader: health.leader.map(|leader| leader.to_string()),
+            leader: health.leader.map(Into::into),
             round: Some(meta.settled.0),
             // Commands may have been applied since the time was read.
             time_ms: Some(now_ms.max(meta.stamp_ms)),
@@ -78,7 +78,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                 voters_outside_rounds: own_part.seats_outside_rounds(state).len(),
                 validators_connected: health.connected_validators(),
                 service_checks: (state.check_mode() != CheckMode::Off).then(|| ChecksStatus {
-                    mode: state.check_mode().name().into(),
+                    mode: state.check_mode().into(),
                     policy_name: state.active(Slot::Check).map(|(_, row)| row.description.name.clone()),
                     last: last_checks,
                     pool: pool.of(state).len(),
@@ -100,9 +100,9 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
 }
 
 /// The names of the slots whose moves are paused.
-fn held_slots(state: &State) -> Vec<Cow<'static, str>> {
+fn held_slots(state: &State) -> Vec<Typed<Slot>> {
     let held = Slot::ALL.into_iter().filter(|slot| state.slot(*slot).row.has_held_moves);
-    held.map(|slot| slot.name().into()).collect()
+    held.map(Typed::from).collect()
 }
 
 /// The limits that an operator has lowered so far that a policy's last call failed, at most one per slot.

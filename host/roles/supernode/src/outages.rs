@@ -214,5 +214,5 @@ pub fn view(row: &OutageRow, state: &State) -> NodeOutage {
         }
         None => OutageView::of(&row.outage, now_ms),
     };
-    NodeOutage { node: node.to_string(), name: non_empty(name), outage }
+    NodeOutage { node: node.into(), name: non_empty(name), outage }
 }

@@ -257,7 +257,7 @@ impl RefusedMembers {
             lists.members.iter().filter(|(node, _)| !state.members.get(node).is_some_and(Member::has_answered));
         let all = members.chain(&lists.strangers).filter(|(node, refusals)| !refusals.is_readmitted(node, state));
         let view = |(node, refusals): (&NodeId, &Refusals)| RefusedNode {
-            node: node.to_string(),
+            node: node.into(),
             name: refusals.name.clone(),
             member: state.members.contains_key(node),
             refusal: view_of(&refusals.rejection),

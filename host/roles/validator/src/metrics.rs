@@ -64,7 +64,7 @@ pub(crate) fn add_progress(series: &mut Series, progress: &Progress, policy: Opt
 
     let active = Family::<[(&str, String); 1], Gauge>::default();
     if let Some(policy) = policy {
-        active.get_or_create(&[("digest", policy.digest)]).set(i64::from(policy.name.is_some()));
+        active.get_or_create(&[("digest", policy.digest.into())]).set(i64::from(policy.name.is_some()));
     }
     series.add("validator_signing_policy", "The active signing policy: 1 if it runs on this validator", active);
 }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::answer::Answer;
+use api::typed::Typed;
 use api::view::SigningPolicyView;
+use kernel::Digest;
 use local::json_file::JsonFile;
 use net::cluster_time::system_time_ms;
 use notify::delivery::AlertStatus;
@@ -29,7 +31,7 @@ struct Reported {
     #[serde(default)]
     self_checks: BTreeMap<String, String>,
     /// The digest of the signing policy.
-    policy: Option<String>,
+    policy: Option<Typed<Digest>>,
 }
 
 impl Reported {

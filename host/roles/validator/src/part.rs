@@ -80,7 +80,7 @@ impl RoleApi for ValidatorPart {
 
         let status = Status {
             cluster: self.records.cluster.borrow().as_ref().map(ToString::to_string),
-            leader: view.leader.map(|leader| leader.to_string()),
+            leader: view.leader.map(Into::into),
             validator: Some(validator),
             ..self.records.complete_status(common)
         };

@@ -303,7 +303,7 @@ impl Signer {
             let description = policy.description();
             format!("{} {}", description.name, description.version)
         });
-        Some(SigningPolicyView { digest: digest.to_string(), name })
+        Some(SigningPolicyView { digest: digest.into(), name })
     }
 
     /// A compiled policy and its config; `None` if it cannot run on this validator now.

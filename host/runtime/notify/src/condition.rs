@@ -1,14 +1,15 @@
 //! The condition of one node, as its owner needs to know it. Comparing two conditions gives the notifications, so a
 //! sender that missed events still reports the result, and reports nothing twice.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use api::kinds::Place;
+use api::typed::Typed;
 use api::view::{Cause, CheckView, NodeDetail};
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::checks::result::CheckOutcome;
+use kernel::members::owner::objection::ObjectionStatus;
 use kernel::members::warning::WarningCause;
 use kernel::points::address::PayoutAddress;
 use kernel::round::Presence;
@@ -33,9 +34,9 @@ pub struct Condition {
     pub until_ms: Option<u64>,
     /// A problem that the owner should act on.
     pub warning: Option<String>,
-    /// The names of what that warning is about; empty if an older release sent or stored it.
+    /// What that warning is about; empty if an older release sent or stored it.
     #[serde(default)]
-    pub warning_causes: Vec<Cow<'static, str>>,
+    pub warning_causes: Vec<Typed<WarningCause>>,
     /// The end of the certificate that the warning names, ms since 1970.
     pub certificate_until_ms: Option<u64>,
     /// The code of the reason, if the warning is only that a check failed.
@@ -73,7 +74,7 @@ mod standing_name {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     time_ms: u64,
-    status: String,
+    status: Typed<ObjectionStatus>,
     text: String,
 }
 
@@ -81,17 +82,16 @@ impl Condition {
     /// The condition that follows this one, from an answer of `GET /v1/nodes/{node}`; `None` if that is no follower.
     pub fn updated(&self, detail: &NodeDetail, offline_after: Duration) -> Option<Self> {
         let node = &detail.node;
-        let standing = Standing::parse(node.standing.as_deref()?)?;
+        let standing = node.standing.as_ref()?.known()?;
         // A listed node serves its ban with the standing `suspended`.
         let standing = if detail.ban.is_some() { Standing::Banned } else { standing };
 
-        let presence = node.presence.as_deref();
-        let is_silent = presence == Presence::Down.name() || !node.connected;
+        let presence = node.presence.as_ref().and_then(Typed::known);
+        let is_silent = presence == Some(Presence::Down) || !node.connected;
         let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.is_active());
 
         // A node that returns may connect to other supers than the one that answers here.
-        let is_returning =
-            presence.is_none() && (node.queued || detail.place.as_deref() == Some(Place::Entering.name()));
+        let is_returning = node.presence.is_none() && (node.queued || detail.place == Some(Place::Entering.into()));
         let is_silenced_by_ban = match &detail.ban {
             Some(ban) => !ban.missing,
             None => self.is_silenced_by_ban && is_returning,
@@ -102,9 +102,9 @@ impl Condition {
         let offline = match silent_ms {
             // A listed node has no stream. Its failed checks are reported as a warning.
             _ if node.list.is_some() => None,
-            _ if presence == Presence::Up.name() || node.answered => None,
+            _ if presence == Some(Presence::Up) || node.answered => None,
             Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
-            None if node.last_answer_ago_ms.is_none() && presence == Presence::Down.name() && !is_excused => {
+            None if node.last_answer_ago_ms.is_none() && presence == Some(Presence::Down) && !is_excused => {
                 Some("it has never answered".into())
             }
             Some(_) | None => self.offline.clone(),
@@ -114,7 +114,7 @@ impl Condition {
         let answer = objections.max_by_key(|objection| objection.answered_ms).and_then(|objection| {
             Some(Answer {
                 time_ms: objection.answered_ms?,
-                status: objection.status.to_string(),
+                status: objection.status.clone(),
                 text: objection.answer.clone()?,
             })
         });
@@ -123,7 +123,7 @@ impl Condition {
         let shows_check = detail.warning.is_none() || is_only_certificate(&detail.warning_causes);
         let check = node.check.as_ref().filter(|check| shows_check && check.warning().is_some());
         let warnings = check.and_then(CheckView::warning).into_iter().chain(detail.warning.clone());
-        let check_cause = check.map(|_| WarningCause::FailedCheck.name().into());
+        let check_cause = check.map(|_| WarningCause::FailedCheck.into());
         let mut next = Self {
             standing,
             reason: detail.reason.clone(),
@@ -141,8 +141,8 @@ impl Condition {
             is_silenced_by_ban,
         };
 
-        let is_unchecked = node.check.as_ref().is_some_and(|check| check.outcome == CheckOutcome::Unknown.name());
-        if presence != Presence::Up.name() || is_unchecked && self.check_reason.is_some() {
+        let is_unchecked = node.check.as_ref().is_some_and(|check| check.outcome == CheckOutcome::Unknown);
+        if presence != Some(Presence::Up) || is_unchecked && self.check_reason.is_some() {
             next.keep_warning_of(self);
         }
         Some(next)
@@ -165,7 +165,7 @@ impl Condition {
 
     /// Some policies pay only in a few rounds, and each pause would be a notification.
     fn needs_attention(&self) -> bool {
-        self.warning.is_some() && self.warning_causes != [WarningCause::NoPoints.name()]
+        self.warning.is_some() && self.warning_causes != [WarningCause::NoPoints]
     }
 
     /// The condition to compare a first one with: current problems are then reported, and old news is not.
@@ -242,17 +242,18 @@ impl Condition {
 
     /// Words a warning. Only an early warning of a suspension, ban or hold names what failed.
     fn report_warning(&self, warning: &str, before: &Self, subject: Subject<'_>) -> Notification {
-        let early = [WarningCause::Suspension, WarningCause::Ban, WarningCause::Hold].map(WarningCause::name);
-        let is_early = self.warning_causes.iter().any(|cause| early.contains(&cause.as_ref()));
+        use WarningCause::{Ban, Certificate, FailedCheck, Hold, Suspension};
+
+        let mut causes = self.warning_causes.iter().map(Typed::known);
+        let is_early = causes.clone().any(|cause| matches!(cause, Some(Suspension | Ban | Hold)));
         let cause = if is_early { self.cause.as_ref() } else { None };
 
-        let is_failure = |cause: &str| early.contains(&cause) || cause == WarningCause::FailedCheck.name();
-        let is_known = |cause: &str| cause == WarningCause::Certificate.name() && !self.has_new_certificate(before);
-        if self.warning_causes.iter().all(|cause| is_failure(cause) || is_known(cause)) {
-            subject.failure_warning(warning, cause)
-        } else {
-            subject.warning(warning, cause)
-        }
+        let is_only_failure = causes.all(|cause| match cause {
+            Some(Suspension | Ban | Hold | FailedCheck) => true,
+            Some(Certificate) => !self.has_new_certificate(before),
+            _ => false,
+        });
+        if is_only_failure { subject.failure_warning(warning, cause) } else { subject.warning(warning, cause) }
     }
 
     fn has_new_certificate(&self, before: &Self) -> bool {
@@ -266,7 +267,7 @@ impl Condition {
             return false;
         }
 
-        let mut causes = self.warning_causes.iter().filter(|cause| *cause != WarningCause::NoPoints.name());
+        let mut causes = self.warning_causes.iter().filter(|cause| **cause != WarningCause::NoPoints);
         let has_new_cause = causes.any(|cause| !before.warning_causes.contains(cause));
         let has_new_reason = self.check_reason.zip(before.check_reason).is_some_and(|(now, before)| now != before);
         if before.warning.is_none() {
@@ -276,14 +277,14 @@ impl Condition {
     }
 }
 
-fn has_certificate(causes: &[Cow<'static, str>]) -> bool {
-    causes.iter().any(|cause| cause == WarningCause::Certificate.name())
+fn has_certificate(causes: &[Typed<WarningCause>]) -> bool {
+    causes.contains(&WarningCause::Certificate.into())
 }
 
 /// Whether a certificate is all that needs attention.
-fn is_only_certificate(causes: &[Cow<'static, str>]) -> bool {
-    let minor = [WarningCause::Certificate, WarningCause::NoPoints].map(WarningCause::name);
-    has_certificate(causes) && causes.iter().all(|cause| minor.contains(&cause.as_ref()))
+fn is_only_certificate(causes: &[Typed<WarningCause>]) -> bool {
+    has_certificate(causes)
+        && causes.iter().all(|cause| matches!(cause.known(), Some(WarningCause::Certificate | WarningCause::NoPoints)))
 }
 
 #[cfg(test)]
@@ -311,6 +312,17 @@ mod tests {
 
         let failed = |reason| Condition { check_reason: Some(reason), ..warned("it failed", &["failed_check"]) };
         assert!(failed(2).has_new_warning(&failed(1)) && !failed(1).has_new_warning(&failed(1)));
+    }
+
+    #[test]
+    fn a_stored_condition_keeps_a_cause_of_a_later_release() {
+        let stored = serde_json::json!({ "standing": "warned", "warning": "it is hot", "warning_causes": ["ban", "heat"],
+            "is_retired": false, "is_silenced_by_ban": false });
+        let condition = Condition::deserialize(&stored).unwrap();
+
+        let causes: Vec<_> = condition.warning_causes.iter().map(Typed::known).collect();
+        assert_eq!(causes, [Some(WarningCause::Ban), None]);
+        assert_eq!(serde_json::json!(condition.warning_causes), stored["warning_causes"]);
     }
 
     #[test]

@@ -93,7 +93,7 @@ impl Reading {
             url: view.url.clone(),
             state: view.state.state,
             until_ms: detail.earliest_return,
-            is_warned: view.standing.as_deref() == Some(Standing::Warned.name()),
+            is_warned: view.standing == Some(Standing::Warned.into()),
             outage: detail.outage.clone(),
             is_confirmed: detail.outage_confirmed,
             timed_reason: None,

@@ -36,9 +36,9 @@ pub async fn status(
 
 fn common_status(context: &Context) -> Status {
     Status {
-        node: context.node.to_string(),
+        node: context.node.into(),
         name: view::non_empty(&context.name),
-        role: context.role.name().into(),
+        role: context.role.into(),
         version: env!("CARGO_PKG_VERSION").into(),
         protocol: ProtocolVersion::OURS.to_string(),
         cluster: None,

@@ -25,7 +25,7 @@ type Points = BTreeMap<String, i64>;
 
 impl Entry {
     fn of(payout: &PayoutView, sent: Points) -> Self {
-        Self { name: payout.name.clone(), end_ms: end_ms(payout), digest: payout.digest.clone(), sent }
+        Self { name: payout.name.clone(), end_ms: end_ms(payout), digest: payout.digest.to_string(), sent }
     }
 }
 

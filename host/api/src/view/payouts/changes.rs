@@ -1,6 +1,5 @@
 //! The requests that close and return a payout, and their answers.
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -10,6 +9,7 @@ use utoipa::ToSchema;
 
 use super::{AddressChange, MembersAndPoints, PayoutRowView, PayoutTerms, PayoutView};
 use crate::kinds::PayoutWarningCode;
+use crate::typed::Typed;
 
 /// Number of rows in a preview.
 const PREVIEW_ROWS: usize = 20;
@@ -64,7 +64,8 @@ pub struct ClosePayoutBody {
 pub struct PayoutWarning {
     /// About a close: `empty`, `similar_name`, `no_cut_off`, `no_after`, `rounded_to_zero`,
     /// `price_not_kept`, `requested`, `changed_rows`. About a return: `same_address`, `other_owner`, `price_not_kept`.
-    pub code: Cow<'static, str>,
+    #[schema(value_type = String)]
+    pub code: Typed<PayoutWarningCode>,
     /// Sentences for people.
     pub text: String,
 }
@@ -72,7 +73,7 @@ pub struct PayoutWarning {
 impl PayoutWarning {
     /// Creates a warning.
     pub fn new(code: PayoutWarningCode, text: impl Into<String>) -> Self {
-        Self { code: code.name().into(), text: text.into() }
+        Self { code: code.into(), text: text.into() }
     }
 }
 

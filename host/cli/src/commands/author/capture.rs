@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use api::problem::Code;
+use api::typed::Typed;
 use api::view::{InputsView, RowAnswer};
 use authoring::{CaseWriter, Expected, FailedCall, unhex};
 use clap::Args;
@@ -203,8 +204,8 @@ fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Re
 }
 
 /// Why the `given` component decides differently from the `recorded` one.
-fn difference_hint(recorded: &str, given: Digest) -> String {
-    if recorded == given.to_string() {
+fn difference_hint(recorded: &Typed<Digest>, given: Digest) -> String {
+    if *recorded == given {
         "this is the round's component; it may need the members that --nodes left out, or a call reached the time limit"
             .into()
     } else {
@@ -221,7 +222,7 @@ impl CapturedCase {
         let inputs = inputs(&view).map_err(release_mismatch)?;
         let names: Vec<String> = view.members.iter().map(|row| row.name.clone()).collect();
         let is_complete = inputs.members.len() == view.population;
-        if is_complete && inputs.digest().to_string() != view.input {
+        if is_complete && view.input != inputs.digest() {
             return Err(release_mismatch(format!("digest mismatch: expected {}, got {}", view.input, inputs.digest())));
         }
 
@@ -252,7 +253,7 @@ impl CapturedCase {
 
     /// The round's own component runs as it did in the round, and any other as `policy test` runs the case.
     fn wasi_answers(&self, component: &[u8]) -> WasiAnswers {
-        let is_own = Digest::of(component).to_string() == self.view.component;
+        let is_own = self.view.component == Digest::of(component);
         if is_own {
             self.view.wasi_answers()
         } else if self.view.has_fixed_random() {
@@ -265,7 +266,7 @@ impl CapturedCase {
     /// Reduces the case to the fewest members that cause its fault.
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = &self.view.fault else { return Ok(()) };
-        let Some(kind) = FaultKind::parse(&fault.kind) else { return Ok(()) };
+        let Some(kind) = fault.kind.known() else { return Ok(()) };
         let fault = kernel::policies::interface::Fault::new(kind, &fault.message);
 
         let inputs = self.inputs.clone();
@@ -305,7 +306,7 @@ fn case_remarks(view: &InputsView, inputs: &Inputs) -> Vec<String> {
 
     if let Some(fault) = &view.fault {
         remarks.push(format!("The policy failed: {}: {}", fault.kind, fault.message));
-        if fault.kind == FaultKind::Deadline.name() {
+        if fault.kind == FaultKind::Deadline {
             remarks.push(
                 "The policy reached the time limit. On another machine, the same call may finish in time.".into(),
             );
@@ -328,7 +329,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
         expected: Expected::Fault(FaultKind::NotPrepared),
     };
     if let Some(fault) = &view.fault {
-        let kind = FaultKind::parse(&fault.kind);
+        let kind = fault.kind.known();
         written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);
         return Ok(written.text());
     }
@@ -404,7 +405,7 @@ pub fn inputs(view: &InputsView) -> Result<Inputs, String> {
     let seed = unhex(&view.seed).and_then(|bytes| bytes.try_into().ok()).ok_or("the seed is not a digest")?;
 
     Ok(Inputs {
-        slot: view.slot.parse().map_err(|_| format!("there is no slot `{}`", view.slot))?,
+        slot: view.slot.known().ok_or_else(|| format!("there is no slot `{}`", view.slot))?,
         config: config::json::canonical(&view.config.to_string()).map_err(|error| error.to_string())?,
         round: RoundInput {
             number: view.round,
@@ -444,9 +445,9 @@ mod tests {
         let recorded = Digest::of(b"recorded");
         let other = Digest::of(b"other");
 
-        assert!(difference_hint(&recorded.to_string(), recorded).starts_with("this is the round's component"));
+        assert!(difference_hint(&recorded.into(), recorded).starts_with("this is the round's component"));
         assert_eq!(
-            difference_hint(&recorded.to_string(), other),
+            difference_hint(&recorded.into(), other),
             format!("the round ran the component {recorded}, but this one is {other}")
         );
     }

@@ -49,7 +49,7 @@ impl Bans {
     pub async fn run(self) -> Result<(), Failure> {
         match self.change {
             Some(BansChange::Add(add)) => add.run().await,
-            Some(BansChange::Lift(lift)) => lift.run().await,
+            Some(BansChange::Lift(lift)) => Box::pin(lift.run()).await,
             None => {
                 let api = self.source.api()?;
                 let listing = Listing::new(List::new(&api, "/v1/bans", "bans"), self.source.output());
@@ -323,7 +323,7 @@ async fn resolve_policy(api: &ApiClient, text: &str) -> Result<String, Failure> 
 }
 
 fn policies_of_bans(bans: &view::Bans, prefix: &IdPrefix) -> BTreeSet<String> {
-    let policies = bans.bans.iter().filter_map(|ban| ban.began.policy.clone());
+    let policies = bans.bans.iter().filter_map(|ban| ban.began.policy.clone().map(String::from));
     policies.filter(|digest| digest.starts_with(&format!("sha256:{}", prefix.digits()))).collect()
 }
 
@@ -370,7 +370,11 @@ round  name  key       until                 active  by      policy    reason
     fn a_policy_is_found_by_the_digits_in_the_table_of_bans() {
         let digest = |digits: &str| format!("sha256:{digits:0<64}");
         let policies = [Some(digest("4c297141")), Some(digest("4c297141")), Some(digest("4c2971415")), None];
-        let ban = |policy| BanView { began: MoveView { policy, ..MoveView::default() }, active: false, over: None };
+        let ban = |policy: Option<String>| BanView {
+            began: MoveView { policy: policy.map(Into::into), ..MoveView::default() },
+            active: false,
+            over: None,
+        };
         let bans = view::Bans { bans: policies.map(ban).into(), links: HistoryLinks::default() };
         let find = |digits: &str| policies_of_bans(&bans, &IdPrefix::parse(digits).unwrap());
         assert_eq!(find("4c2971410"), BTreeSet::from([digest("4c297141")]));

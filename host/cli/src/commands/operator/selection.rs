@@ -85,7 +85,7 @@ impl Selection {
         }
 
         // The request names the nodes of the preview, so a node that gets the label meanwhile is not changed.
-        Ok(Keys { node: None, nodes: Some(nodes.into_iter().map(|node| node.node).collect()) })
+        Ok(Keys { node: None, nodes: Some(nodes.into_iter().map(|node| node.node.into()).collect()) })
     }
 
     async fn find(&self, api: &ApiClient) -> Result<Vec<NodeView>, Failure> {
@@ -191,7 +191,7 @@ mod tests {
     fn a_preview_is_short_and_ends_with_the_number_in_each_standing() {
         // A listed member serves its ban as a suspension.
         let node = |number: usize| NodeView {
-            node: format!("{number:08}"),
+            node: format!("{number:08}").into(),
             name: Some(format!("m{number}")),
             standing: Some(if number < 20 { "good" } else { "suspended" }.into()),
             banned: number >= 20,

@@ -193,7 +193,7 @@ impl Revoke {
         let digest = find_permit(&api, &named).await?.digest;
         self.confirm.ask(&format!("Revoke the token {}? This cannot be undone.", id_of(&digest)))?;
 
-        let body = RevokePermit { digest: digest.clone(), reason: self.reason };
+        let body = RevokePermit { digest: digest.to_string(), reason: self.reason };
         let message = |_: &IgnoredAny| format!("revoked the token {}", id_of(&digest));
         self.connection.send_change(&api, (Method::POST, "/v1/permits/revoke"), &body, message).await
     }

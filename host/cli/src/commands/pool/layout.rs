@@ -60,7 +60,7 @@ impl Layout {
         let transport = check_transport(pool);
         // Members of a TCP check can have TLS, which sends a name.
         let has_names =
-            sends_name(transport) || pool.entries.iter().any(|entry| entry.scheme.as_deref() == Some("tls"));
+            sends_name(transport) || pool.entries.iter().any(|entry| entry.scheme == Some(Transport::Tls.into()));
 
         let options = [
             ("--line", self.line.is_some() && self.format != FileFormat::Urls),

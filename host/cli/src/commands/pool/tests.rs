@@ -7,8 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::pool::Order;
+use api::typed::Typed;
 use api::view::{OldPoolView, OldReason, PoolEntryView};
 use config::CommandLine;
+use kernel::NodeId;
 use kernel::checks::result::HostReason;
 use probe::Resolver;
 
@@ -19,8 +21,8 @@ use super::publisher::{Obstacle, Publisher};
 use super::source::Reading;
 use super::*;
 
-fn key(number: u8) -> String {
-    net::keys::NodeKey::from_seed(&[number; 32]).id().to_string()
+fn key(number: u8) -> Typed<NodeId> {
+    net::keys::NodeKey::from_seed(&[number; 32]).id().into()
 }
 
 fn entry(number: u8, host: &str) -> PoolEntryView {

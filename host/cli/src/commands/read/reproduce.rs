@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use api::problem::Code;
+use api::typed::Typed;
 use api::view::explanation::Explanation;
 use api::view::{InputsView, JudgedView, PaidView, RowAnswer, TariffView, to_json_text};
 use base64::Engine as _;
@@ -16,7 +17,7 @@ use commands::text::pluralize;
 use kernel::base::format::hex;
 use kernel::policies::calls::Inputs;
 use kernel::policies::interface::{Fault, FaultKind, Policy, Slot};
-use kernel::{Digest, Standing};
+use kernel::{Digest, NodeId, Standing};
 use policy::{Environment, Purpose};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -31,7 +32,7 @@ const FILE_HINT: &str = "name a file that `pingward explain NODE --reproduce` wr
 #[derive(Serialize, Deserialize)]
 struct DecisionFile {
     /// The key of the member whose decision is in question.
-    node: String,
+    node: Typed<NodeId>,
     calls: Vec<RecordedCall>,
 }
 
@@ -132,7 +133,7 @@ fn call_text(call: &ReplayedCall) -> String {
 /// The result of a call that was run again.
 #[derive(Serialize)]
 struct ReplayedCall {
-    slot: String,
+    slot: Typed<Slot>,
     round: u64,
     name: String,
     members: usize,
@@ -140,8 +141,8 @@ struct ReplayedCall {
     repeated: bool,
     decision: String,
     answer: Option<RowAnswer>,
-    policy: String,
-    input: String,
+    policy: Typed<Digest>,
+    input: Typed<Digest>,
 }
 
 /// A policy's answer in the form of the file.
@@ -153,7 +154,7 @@ struct DerivedAnswer {
 
 impl RecordedCall {
     /// Returns the result, or the first difference.
-    fn replay(&self, engine: &policy::Engine, node: &str) -> Result<ReplayedCall, String> {
+    fn replay(&self, engine: &policy::Engine, node: &Typed<NodeId>) -> Result<ReplayedCall, String> {
         let view = &self.inputs;
         let inputs = capture::inputs(view)?;
         let component =
@@ -161,7 +162,7 @@ impl RecordedCall {
 
         let digest = Digest::of_policy(Digest::of(&component), Digest::of(inputs.config.as_bytes()));
         for (what, expected, got) in [("policy", &view.policy, digest), ("input", &view.input, inputs.digest())] {
-            if *expected != got.to_string() {
+            if *expected != got {
                 return Err(format!("{what} digest mismatch: expected {expected}, got {got}"));
             }
         }
@@ -171,13 +172,13 @@ impl RecordedCall {
         let environment = Environment { wasi_answers: view.wasi_answers(), limits: inputs.settings.policy_limits() };
         let policy = policy::prepare(engine, inputs.slot, &component, &inputs.config, purpose, environment)
             .map_err(|findings| findings.to_string())?;
-        let own = view.members.iter().find(|row| row.node == node).ok_or("the node is not among its rows")?;
+        let own = view.members.iter().find(|row| row.node == *node).ok_or("the node is not among its rows")?;
 
         // Whether a call ends in time depends on the machine.
-        let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline.name());
+        let timed_out = view.fault.as_ref().is_some_and(|fault| fault.kind == FaultKind::Deadline);
         let decision = match (derive(&inputs, &policy), &view.fault) {
             _ if timed_out => "none: the policy ran out of time on the super".into(),
-            (Err(fault), Some(recorded)) if fault.kind.name() == recorded.kind => format!("none: it fails ({fault})"),
+            (Err(fault), Some(recorded)) if recorded.kind == fault.kind => format!("none: it fails ({fault})"),
             (Err(fault), _) => return Err(format!("it fails here, but not in this way in the round: {fault}")),
             (Ok(_), Some(recorded)) => {
                 return Err(format!("it answers here, but failed in the round ({})", recorded.kind));

@@ -45,7 +45,7 @@ impl Row {
                 (field.value(reward.name.as_deref().unwrap_or_default(), reward.earned), reward.node)
             }
         };
-        Ok(Self { key, value, json: item.to_string() })
+        Ok(Self { key: key.into(), value, json: item.to_string() })
     }
 }
 

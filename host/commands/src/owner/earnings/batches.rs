@@ -49,7 +49,7 @@ async fn read_once(api: &ApiClient, selections: &[String], query: &str) -> Resul
     for selection in selections {
         let answer: Earnings = api.read(&format!("/v1/earnings?{selection}{query}")).await?;
         let unseen: Vec<String> =
-            answer.nodes.iter().map(|node| node.node.clone()).filter(|key| seen.insert(key.clone())).collect();
+            answer.nodes.iter().map(|node| node.node.to_string()).filter(|key| seen.insert(key.clone())).collect();
 
         // A node can be named twice, such as by its name and by its key. Its share cannot be taken out of a payment, so
         // the other nodes are read again.

@@ -194,7 +194,7 @@ fn node_of(update: &Update) -> Option<NodeId> {
         }
         _ => return None,
     };
-    NodeId::parse(&node).ok()
+    node.known()
 }
 
 struct Watcher {

@@ -124,7 +124,7 @@ fn claim(event: &ClaimEvent) -> Option<String> {
 }
 
 fn record(event: &RecordEvent) -> Option<String> {
-    match RecordEventKind::parse(&event.what)? {
+    match event.what.known()? {
         RecordEventKind::Sealed => {
             let records = pluralize(&event.count?, "record", "records");
             let refused = event.refused?;
@@ -149,7 +149,7 @@ fn policy(event: &PolicyEvent) -> Option<String> {
         |before: &str, after: &str| event.round.map(|n| format!(" {before} round {n}{after}")).unwrap_or_default();
     let from = round("from", " on");
 
-    let predicate = match PolicyEventKind::parse(&event.what)? {
+    let predicate = match event.what.known()? {
         PolicyEventKind::Staged => return Some(format!("{subject} is staged")),
         PolicyEventKind::Approved => "got an approval".into(),
         PolicyEventKind::Ready => return Some(format!("{subject} is ready on {}", event.detail)),
@@ -183,7 +183,7 @@ fn shadow(event: &ShadowEvent) -> String {
 }
 
 fn owner(event: &OwnerEvent) -> Option<String> {
-    let predicate = match OwnerEventKind::parse(&event.what)? {
+    let predicate = match event.what.known()? {
         OwnerEventKind::Maintenance => {
             format!("has maintenance from {} to {}", time(event.start_ms), time(event.end_ms))
         }

@@ -52,7 +52,7 @@ async fn ask_follower(config: &Config, node: NodeId) -> Option<Explanation> {
     let api = local_api(config).ok()?;
     let status = timeout(ANSWER_TIMEOUT, api.read::<Status>("/v1/status")).await.ok()?.ok()?;
     // Another node may answer on its port.
-    let refused = status.own.filter(|_| status.node == node.to_string())?.refused?;
+    let refused = status.own.filter(|_| status.node == node)?.refused?;
     Some(Explanation { what: refused.detail, remedy: refused.hint.into() })
 }
 

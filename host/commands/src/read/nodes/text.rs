@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api::typed::Typed;
 use api::view::{NodeDetail, NodeState, NodeView, Percent, UptimeShare};
 use kernel::Standing;
 use serde::Deserialize;
@@ -38,7 +39,7 @@ fn name_text(node: &NodeView, name_counts: &BTreeMap<&str, usize>) -> String {
 }
 
 fn standing_text(node: &NodeView) -> String {
-    let standing = node.standing.as_deref().unwrap_or_default();
+    let standing = node.standing.as_ref().and_then(Typed::known);
     if node.state.state.is_some_and(|state| state.hides_standing(standing, node.last_served_ms.is_some())) {
         return NONE.into();
     }
@@ -62,15 +63,15 @@ fn readings_text(node: &NodeView) -> String {
 
 /// What is wrong with a node, with a standing that its state does not show.
 fn cause_text(node: &NodeView) -> String {
-    let Some(standing) = node.standing.as_deref() else {
+    let Some(standing) = &node.standing else {
         return if node.connected { NONE.into() } else { "is not connected".into() };
     };
 
     let cause = match &node.state.state_cause {
         Some(cause) if node.banned && node.state.state == Some(NodeState::Down) => Some(format!("{cause}; is banned")),
         Some(cause) => Some(cause.clone()),
-        None if standing == Standing::Probation.name() => Some("is on probation".into()),
-        None if standing == Standing::Warned.name() => Some("is warned".into()),
+        None if *standing == Standing::Probation => Some("is on probation".into()),
+        None if *standing == Standing::Warned => Some("is warned".into()),
         None => None,
     };
     let warnings = node.warnings.iter().filter(|warning| !warning.detail).map(|warning| field(&warning.text));
@@ -106,7 +107,7 @@ pub(super) fn sorted_nodes_text(nodes: &[NodeView], uptimes: Option<&Uptimes>, s
     }
 
     if let Some(Uptimes { uptimes }) = uptimes {
-        add("uptime", &|node| field(&uptimes.get(&node.node).map(ToString::to_string)));
+        add("uptime", &|node| field(&uptimes.get(node.node.as_str()).map(ToString::to_string)));
     }
     // Most networks of listed nodes pay nothing.
     let may_earn = |node: &NodeView| node.points.is_some_and(|points| points != 0 || node.list.is_none());

@@ -1,6 +1,7 @@
 //! Checks the output of `statement get` offline.
 
 use api::directory::{Directory, Signers};
+use api::typed::Typed;
 use api::view::HoldingView;
 use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
 use kernel::records::set_limits::SetId;
@@ -64,10 +65,10 @@ fn invalid(view: &HoldingView, why: &str) -> Failure {
 }
 
 fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> {
-    let standing = |name| Standing::parse(name).ok_or("its standing is unknown");
+    let standing = |standing: &Typed<Standing>| standing.known().ok_or("its standing is unknown");
     let holding = Holding {
         node: parse_exact("node", &view.node)?,
-        standing: view.standing.as_deref().map(standing).transpose()?,
+        standing: view.standing.as_ref().map(standing).transpose()?,
         strikes: view.strikes,
         until: RoundId(view.until_round.unwrap_or_default()),
         earned: Points(view.earned),

@@ -46,7 +46,7 @@ fn latest_value(view: &SettingsView, key: &str) -> Option<String> {
 fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> Option<Finding> {
     let is_same = match (config.policies.get(&slot), policy) {
         (Some(source), Some(policy)) => {
-            names_component(source, policy) && Digest::of(source.config.as_bytes()).to_string() == policy.config_digest
+            names_component(source, policy) && policy.config_digest == Digest::of(source.config.as_bytes())
         }
         (source, policy) => source.is_none() && policy.is_none(),
     };
@@ -56,7 +56,7 @@ fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> O
 
     let key = format!("[policy.{slot}]");
     let describe =
-        |policy: &PolicyView| format!("{} {}", policy.name.as_ref().unwrap_or(&policy.digest), policy.config);
+        |policy: &PolicyView| format!("{} {}", policy.name.as_deref().unwrap_or(&policy.digest), policy.config);
     let in_cluster = policy.map_or_else(|| "none".into(), describe);
     Some(match config.named_policy(slot) {
         Some(source) => {
@@ -71,7 +71,7 @@ fn names_component(source: &PolicySource, policy: &PolicyView) -> bool {
     match &source.component {
         Component::Builtin(name) => policy.name.as_ref() == Some(name),
         Component::File(path) => config::input::read_bytes(path, COMPONENT_BYTES as u64)
-            .is_ok_and(|bytes| Digest::of(&bytes).to_string() == policy.component),
+            .is_ok_and(|bytes| policy.component == Digest::of(&bytes)),
     }
 }
 
@@ -80,7 +80,7 @@ fn other_version(config: &Config, slot: Slot, policy: &PolicyView) -> Option<Fin
     let name = builtin::find(policy.name.as_ref()?)?.name;
     let is_own =
         |source: &PolicySource| matches!(source.component, Component::File(_)) && names_component(source, policy);
-    if builtin::is_builtin(name, &policy.component.parse().ok()?) || config.policies.get(&slot).is_some_and(is_own) {
+    if builtin::is_builtin(name, &policy.component.known()?) || config.policies.get(&slot).is_some_and(is_own) {
         return None;
     }
 
@@ -116,9 +116,9 @@ mod tests {
         let config = config::parse("node.toml".as_ref(), "node.role = \"super\"", &[]).unwrap();
         let policy = |component: &[u8]| PolicyView {
             name: Some(builtin::REWARD.name.into()),
-            component: Digest::of(component).to_string(),
+            component: Digest::of(component).into(),
             config: serde_json::from_str(builtin::REWARD.config).unwrap(),
-            config_digest: Digest::of(builtin::REWARD.config.as_bytes()).to_string(),
+            config_digest: Digest::of(builtin::REWARD.config.as_bytes()).into(),
             ..PolicyView::default()
         };
 

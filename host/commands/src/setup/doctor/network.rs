@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use api::directory::{Directory, ValidatorEntry};
 use api::problem::Code;
+use api::typed::Typed;
 use api::view::{Alert, AlertCode, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, StateView, Status};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
 use kernel::base::plain;
 use kernel::policies::interface::Slot;
-use kernel::{NodeId, ProtocolVersion, Standing};
+use kernel::{NodeId, ProtocolVersion};
 use net::connect::LocalEndpoint;
 use net::connect::resolve;
 use net::dial::{free_port, host_port};
@@ -123,7 +124,7 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
         Ok(status) => status,
         Err(failure) => return Some(vec![Finding::problem("node", failure.message, failure.hint.unwrap_or_default())]),
     };
-    if node.is_some_and(|node| status.node != node.to_string()) {
+    if node.is_some_and(|node| status.node != node) {
         return None;
     }
 
@@ -259,7 +260,7 @@ fn assess_member(own: &OwnStatus) -> Option<Finding> {
     let StateView { state, state_cause, state_cure, .. } = &own.state;
     let hint = state_cure.as_ref().map_or_else(|| DETAILS.to_owned(), |cure| format!("{cure} {DETAILS}"));
 
-    if let Some(standing) = own.standing.as_deref().and_then(Standing::parse).filter(|standing| !standing.is_paid()) {
+    if let Some(standing) = own.standing.as_ref().and_then(Typed::known).filter(|standing| !standing.is_paid()) {
         let reason = own.reason.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
         return Some(Finding::problem("member", format!("it is {standing}{reason}"), hint));
     }

@@ -63,7 +63,7 @@ struct Filter {
 struct KeyTexts {
     /// The key as the client gave it.
     given: String,
-    current: String,
+    current: NodeId,
 }
 
 impl KeyTexts {
@@ -93,7 +93,7 @@ impl Filter {
 
         let current = part.group.read(|state| state.latest_key(&given));
         let all_keys = part.group.read(|state| all_keys(current, state));
-        let key_texts = KeyTexts { given: given.to_string(), current: current.to_string() };
+        let key_texts = KeyTexts { given: given.to_string(), current };
         Self { query, key_texts: Some(key_texts), all_keys }
     }
 

@@ -3,6 +3,7 @@
 //! Invariants: every standing but `good` has advice, and no advice names a request that the cluster would refuse.
 
 use api::action::{Action, ActionKind, Machine};
+use api::kinds::AdviceCause;
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
 use api::view::{Cause, CauseKind, NodeWarning};
@@ -24,7 +25,7 @@ const UNCHECKED_DURING_BAN: &str = "Repair the node's service, unless you have. 
     explanation cannot show the repair. It is done once the following command shows a passed check.";
 
 /// One piece of advice.
-pub(super) fn step(cause: &'static str, text: impl Into<String>, action: Option<Action>) -> Advice {
+pub(super) fn step(cause: AdviceCause, text: impl Into<String>, action: Option<Action>) -> Advice {
     let command = action.as_ref().and_then(|action| action.command.clone());
     Advice { cause: cause.into(), text: text.into(), command, action, link: None, round: None }
 }
@@ -68,11 +69,15 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
     if let Some(list) = &now.list {
         all.extend(listed::advice(list, explanation, background));
     } else if now.retired {
-        all.push(step("retired", "Disable the node's service, and keep its key. A new node needs a new key.", None));
+        all.push(step(
+            AdviceCause::Retired,
+            "Disable the node's service, and keep its key. A new node needs a new key.",
+            None,
+        ));
     } else if now.expelled.is_some() {
         let text = "Stop the node, unless an admin admits its key again, and claim its points.";
         let claim = signed_by_owner(ActionKind::ClaimAll, explanation);
-        all.push(step("expelled", text, claim.filter(|_| background.has_points)));
+        all.push(step(AdviceCause::Expelled, text, claim.filter(|_| background.has_points)));
     } else {
         all.extend(for_follower(explanation, background));
     }
@@ -86,7 +91,7 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
         } else {
             "This network makes payouts, and the node has no address for them. Payouts leave its points out."
         };
-        all.push(step("payout_address", text, signed_by_owner(ActionKind::SetPayoutAddress, explanation)));
+        all.push(step(AdviceCause::PayoutAddress, text, signed_by_owner(ActionKind::SetPayoutAddress, explanation)));
     }
 
     all
@@ -98,7 +103,7 @@ fn for_follower(explanation: &Explanation, background: &Background) -> Vec<Advic
 
     let is_in_maintenance = background.latest.condition == Condition::Maintenance;
     if !is_in_maintenance {
-        let is_advised_already = all.iter().any(|advice| advice.cause == CauseKind::FailedCheck.name());
+        let is_advised_already = all.iter().any(|advice| advice.cause == AdviceCause::FailedCheck);
         all.extend(failed_check(background).filter(|_| !is_advised_already).map(|cause| repair(cause, background)));
         all.extend(partial_failure(explanation, background));
     }
@@ -128,11 +133,13 @@ pub(super) fn partial_failure(explanation: &Explanation, background: &Background
                 "Unless you have, repair what its latest failed check names. Then nothing more is needed: it returns in \
                  round {round}."
             );
-            step("recovering", text, None)
+            step(AdviceCause::Recovering, text, None)
         }
-        None => {
-            step("failed_check", "Repair what its latest failed check names. Each super must get a right reply.", test)
-        }
+        None => step(
+            AdviceCause::FailedCheck,
+            "Repair what its latest failed check names. Each super must get a right reply.",
+            test,
+        ),
     })
 }
 
@@ -142,9 +149,13 @@ fn if_running(background: &Background) -> Advice {
     if background.has_namesake {
         let text = "A later node has the same name. If that is this one, it has lost its key: put its old `node.key` back, \
                     and restart it. The points stay with the old key.";
-        return step("left", text, None);
+        return step(AdviceCause::Left, text, None);
     }
-    step("left", "If it runs already, find out what keeps it from the supers.", in_folder(ActionKind::Doctor))
+    step(
+        AdviceCause::Left,
+        "If it runs already, find out what keeps it from the supers.",
+        in_folder(ActionKind::Doctor),
+    )
 }
 
 /// The advice for the cause of a bad standing, or of a miss that may lead to one.
@@ -164,7 +175,7 @@ fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advic
 
     if background.is_outdated {
         let text = "The cluster does not accept the node's protocol version. Update it.";
-        return Some(step("outdated", text, in_folder(ActionKind::Doctor)));
+        return Some(step(AdviceCause::Outdated, text, in_folder(ActionKind::Doctor)));
     }
     if let Some(decision) = operators_decision(explanation) {
         return Some(decision);
@@ -172,7 +183,7 @@ fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advic
 
     let diagnosis = &background.diagnosis;
     if now.refusal.is_some() {
-        return Some(step("refused", diagnosis.cure.clone()?, diagnosis.action.clone()));
+        return Some(step(AdviceCause::Refused, diagnosis.cure.clone()?, diagnosis.action.clone()));
     }
 
     Some(match &diagnosis.cause {
@@ -181,22 +192,22 @@ fn for_cause(explanation: &Explanation, background: &Background) -> Option<Advic
             end_maintenance(cause.cure.clone(), explanation)
         }
         _ if now.out && standing != Standing::Banned => step(
-            "left",
+            AdviceCause::Left,
             "The node earns nothing until it connects again. Run it, unless it runs already.",
             in_folder(ActionKind::Run),
         ),
         Some(cause) => repair(cause, background),
-        None if is_out_of_turn => step("out_of_turn", OUT_OF_TURN, None),
+        None if is_out_of_turn => step(AdviceCause::OutOfTurn, OUT_OF_TURN, None),
         None if was_up_at_cause && incident.is_some_and(|incident| !incident.by_operator) => {
             let text = "The node was up, so the ban policy had another reason. Compare it with the network's rules.";
-            linked(step("policy", text, None), "policies")
+            linked(step(AdviceCause::Policy, text, None), "policies")
         }
         None if !is_bad || standing == Standing::Banned => return None,
         None if has_served => {
-            step("recovering", "The node is up again. Keep it running until its standing is good.", None)
+            step(AdviceCause::Recovering, "The node is up again. Keep it running until its standing is good.", None)
         }
         None => step(
-            "recovering",
+            AdviceCause::Recovering,
             "Keep the node running, and check that it reaches the supers.",
             in_folder(ActionKind::Doctor),
         ),
@@ -208,22 +219,22 @@ pub(super) fn operators_decision(explanation: &Explanation) -> Option<Advice> {
     let now = &explanation.now;
     let incident = explanation.last_incident.as_ref().filter(|incident| incident.standing == now.standing)?;
     let text = "An operator made this decision, so no repair ends it. An operator can lift it.";
-    (incident.by_operator && now.until_ms.is_some()).then(|| step("operator", text, None))
+    (incident.by_operator && now.until_ms.is_some()).then(|| step(AdviceCause::Operator, text, None))
 }
 
 pub(super) fn end_maintenance(cure: String, explanation: &Explanation) -> Advice {
     if explanation.now.maintenance.as_ref().is_some_and(|window| window.is_by_operator()) {
         let text = "The node must be up when the window ends. Only an operator can end this window early.";
-        return step("maintenance", text, None);
+        return step(AdviceCause::Maintenance, text, None);
     }
-    linked(step("maintenance", cure, signed(ActionKind::EndMaintenance, explanation)), "maintenance")
+    linked(step(AdviceCause::Maintenance, cure, signed(ActionKind::EndMaintenance, explanation)), "maintenance")
 }
 
 /// The cure of a cause, with the command that tests it.
 pub(super) fn repair(cause: &Cause, background: &Background) -> Advice {
     let is_unchecked = cause.is_failed_check() && background.has_service && background.standing == Standing::Banned;
     let cure = if is_unchecked { UNCHECKED_DURING_BAN } else { cause.cure.as_str() };
-    step(cause.kind.name(), cure, background.test.clone())
+    step(cause.kind.into(), cure, background.test.clone())
 }
 
 /// The failed check that the diagnosis names, as the cause or beside it.
@@ -235,34 +246,40 @@ fn failed_check(background: &Background) -> Option<&Cause> {
 /// The advice for a service whose last checks all ended without a result. That gives no strike, but no pass either.
 pub(super) fn without_result(explanation: &Explanation, background: &Background) -> Option<Advice> {
     let check = explanation.now.checks.as_ref()?.deciding()?;
-    if check.outcome != CheckOutcome::Unknown.name() {
+    if check.outcome != CheckOutcome::Unknown {
         return None;
     }
 
     let test = background.test.clone();
     // `reason` is set only if the cause lies with the super, and not with the reply of the service.
     if check.reason.is_some() {
-        return Some(step("unchecked", "No super could check the service. Tell the operator if that lasts.", test));
+        return Some(step(
+            AdviceCause::Unchecked,
+            "No super could check the service. Tell the operator if that lasts.",
+            test,
+        ));
     }
 
     let text = "The service does not pass while its reply permits no judgement. Correct what the check names, such as a \
                 wrong time or clock. If the reply is right, tell the operator.";
-    Some(step("unjudged", text, test))
+    Some(step(AdviceCause::Unjudged, text, test))
 }
 
 /// How a member gets from a ban or a probation back to good standing.
 fn way_back(explanation: &Explanation, background: &Background) -> Option<Advice> {
     Some(match background.standing {
-        Standing::Banned if explanation.now.until_ms.is_some() || !background.is_missing_despite_ban => {
-            step("banned", "Keep the node running: it connects when the ban ends, and returns on probation.", None)
-        }
+        Standing::Banned if explanation.now.until_ms.is_some() || !background.is_missing_despite_ban => step(
+            AdviceCause::Banned,
+            "Keep the node running: it connects when the ban ends, and returns on probation.",
+            None,
+        ),
         Standing::Banned => step(
-            "banned",
+            AdviceCause::Banned,
             "Nothing keeps the node out any more. Run it, unless it runs already.",
             in_folder(ActionKind::Run),
         ),
         Standing::Probation => {
-            step("probation", "Keep the node running. On probation, the ban policy may be stricter.", None)
+            step(AdviceCause::Probation, "Keep the node running. On probation, the ban policy may be stricter.", None)
         }
         Standing::Good | Standing::Warned | Standing::Suspended => return None,
     })
@@ -275,7 +292,7 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
         let pause = now.may_object_ms.map(|ms| format!(" The next one is possible from {}.", format_utc(ms)));
         let text = format!("The last objection is {status}.{}", pause.unwrap_or_default());
         let action = ActionKind::ShowObjections.of([label(None, &explanation.node)]);
-        all.push(linked(step("objection", text, asking(action, explanation)), "objections"));
+        all.push(linked(step(AdviceCause::Objection, text, asking(action, explanation)), "objections"));
     }
 
     let has_active_ban = standing == Standing::Banned && now.until_ms.is_some();
@@ -283,7 +300,7 @@ fn objections(explanation: &Explanation, standing: Standing) -> Vec<Advice> {
     let has_signer = now.list.is_none() || now.owner.is_some();
     if is_excluded && has_signer && now.may_object && now.expelled.is_none() {
         let text = "To object to the decision, say what happened. An operator then answers.";
-        all.push(step("object", text, signed(ActionKind::Object, explanation)));
+        all.push(step(AdviceCause::Object, text, signed(ActionKind::Object, explanation)));
     }
 
     all
@@ -297,19 +314,19 @@ fn history(explanation: &Explanation) -> Vec<Advice> {
         && !explanation.ban_rounds.contains(&round)
     {
         let text = format!("Round {round} shows why it last lost its good standing.");
-        all.push(see_round("incident", text, round, explanation));
+        all.push(see_round(AdviceCause::Incident, text, round, explanation));
     }
 
     let bans = explanation.ban_rounds.iter().rev().filter(|round| **round != explanation.round);
     if let Some(latest) = bans.clone().next() {
         let rounds = enumerate(bans.take(NAMED_BANS).map(|round| format!("round {round}")));
-        all.push(see_round("earlier_ban", format!("The node was banned in {rounds}."), *latest, explanation));
+        all.push(see_round(AdviceCause::EarlierBan, format!("The node was banned in {rounds}."), *latest, explanation));
     }
 
     all
 }
 
-fn see_round(cause: &'static str, text: String, round: u64, explanation: &Explanation) -> Advice {
+fn see_round(cause: AdviceCause, text: String, round: u64, explanation: &Explanation) -> Advice {
     let action = ActionKind::Explain.of([label(None, &explanation.node)]).with(ActionKind::InRound.of([round]));
     Advice { round: Some(round), ..step(cause, text, asking(action, explanation)) }
 }

@@ -2,6 +2,7 @@
 //!
 //! An explanation states each result once, so [`now`] leaves out what other sections have.
 
+use api::typed::Typed;
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
 use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
@@ -109,7 +110,7 @@ fn why_not_in_pool(now: &Situation, background: &Background) -> &'static str {
     let checks = if takes_no_part { None } else { now.checks.as_ref() };
     let Some(checks) = checks else { return "Its service is not in the pool." };
 
-    let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
+    let has_failure = checks.supers.iter().any(|check| check.outcome == Failed);
     let is_in_maintenance = now.maintenance.as_ref().is_some_and(|window| window.is_active());
     match outcome_of(&checks.outcome) {
         _ if is_in_maintenance => "Its service is not in the pool during its maintenance.",
@@ -134,7 +135,7 @@ fn results(checks: &MemberChecks, was_listed: bool, is_spared_by_earlier_rules: 
         return vec!["No super checked the service.".into()];
     }
 
-    let has_failure = checks.supers.iter().any(|check| outcome_of(&check.outcome) == Failed);
+    let has_failure = checks.supers.iter().any(|check| check.outcome == Failed);
     let consequence = match outcome_of(&checks.outcome) {
         Passed if has_failure => Some(
             "One passed check is enough to pass. A wrong reply at another super can still keep it out of the pool.",
@@ -162,9 +163,9 @@ fn sentence(check: &CheckView) -> String {
 
 /// Whether the combined result of all supers is a failure.
 fn is_failed(checks: &MemberChecks) -> bool {
-    outcome_of(&checks.outcome) == Failed
+    checks.outcome == Failed
 }
 
-fn outcome_of(name: &str) -> CheckOutcome {
-    CheckOutcome::parse(name).unwrap_or(Unknown)
+fn outcome_of(outcome: &Typed<CheckOutcome>) -> CheckOutcome {
+    outcome.known().unwrap_or(Unknown)
 }

@@ -49,7 +49,7 @@ pub(super) fn sentences(explanation: &Explanation) -> Vec<Sentence> {
 fn entry_sentence(entry: &EntryView) -> Sentence {
     let amount = points(entry.points);
     let reason = because(entry.reason.as_ref());
-    let what = if entry.kind == LineKind::Claim.name() { "a claim took" } else { "a penalty cost" };
+    let what = if entry.kind == LineKind::Claim { "a claim took" } else { "a penalty cost" };
     Sentence::from("At ").time(entry.time_ms).text(format!(", {what} {amount}{reason}"))
 }
 

@@ -97,7 +97,7 @@ fn excuse_end(excuse: &RoundExcuse) -> Sentence {
     let end = Sentence::from("This excuse ends ").text_with_code(&excuse.end).text(".");
     match (excuse.until_round, excuse.until_ms) {
         // Each doubtful round renews this excuse, so `until_round` is no limit.
-        _ if excuse.kind == ExcuseKind::CutOff.name() => end,
+        _ if excuse.kind == ExcuseKind::CutOff => end,
         (Some(round), Some(ms)) => {
             end.text(format!(" It lasts at most until round {round}, at about ")).time(ms).text(".")
         }

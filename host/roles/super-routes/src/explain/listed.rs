@@ -2,6 +2,7 @@
 //! These texts therefore name no ping, connection or config file.
 
 use api::action::ActionKind;
+use api::kinds::AdviceCause;
 use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
 use kernel::Standing;
@@ -57,8 +58,8 @@ pub(super) fn origin(list: &ListMembership, now: &Situation) -> Vec<Sentence> {
 /// What the supers saw in the explained round.
 pub(super) fn seen(seen: &SeenView, observation: Option<Observation>) -> &'static str {
     match observation {
-        _ if seen.presence.as_deref() == Presence::Up.name() => "The node was up: its service passed the check.",
-        _ if seen.presence.as_deref() == Presence::Down.name() => "The node was down: its service failed the check.",
+        _ if seen.presence == Some(Presence::Up.into()) => "The node was up: its service passed the check.",
+        _ if seen.presence == Some(Presence::Down.into()) => "The node was down: its service failed the check.",
         Some(Observation::FailedCheck) => "Its service failed the check.",
         Some(_) | None => "No check of its service had a result. That does not count as a miss.",
     }
@@ -70,7 +71,7 @@ pub(super) fn kept_suspended(explanation: &Explanation, background: &Background)
         return None;
     }
 
-    let verdict = Standing::parse(&explanation.verdict.as_ref()?.standing)?;
+    let verdict = explanation.verdict.as_ref()?.standing.known()?;
     let has_served = background.in_round.is_some_and(|facts| facts.observation == Observation::Served);
     let is_still_suspended =
         explanation.round == explanation.now.round && background.standing == Standing::Suspended && !has_served;
@@ -109,13 +110,17 @@ pub(super) fn why_unpaid(explanation: &Explanation, background: &Background) -> 
 pub(super) fn advice(list: &ListMembership, explanation: &Explanation, background: &Background) -> Vec<Advice> {
     let now = &explanation.now;
     if now.retired {
-        return vec![step("retired", "Ask the operator to take the node off the list.", None)];
+        return vec![step(AdviceCause::Retired, "Ask the operator to take the node off the list.", None)];
     }
     if now.expelled.is_some() {
-        return vec![step("expelled", "Only an admin can admit the node again.", None)];
+        return vec![step(AdviceCause::Expelled, "Only an admin can admit the node again.", None)];
     }
     if list.dropped {
-        return vec![step("dropped", "If the node should serve, ask the operator to put it back on the list.", None)];
+        return vec![step(
+            AdviceCause::Dropped,
+            "If the node should serve, ask the operator to put it back on the list.",
+            None,
+        )];
     }
 
     let mut all = Vec::from_iter(cure(explanation, background));
@@ -137,9 +142,13 @@ fn ownership_steps(explanation: &Explanation) -> Vec<Advice> {
     let verify = ActionKind::VerifyOwner.of([label(None, &explanation.node)]);
 
     vec![
-        step("unclaimed", create_key, Some(ActionKind::NewOwnerKey.into())),
-        step("unclaimed", "This prints the public key for that file.", Some(ActionKind::ShowOwnerKey.into())),
-        step("verify", send_key, Some(verify)),
+        step(AdviceCause::Unclaimed, create_key, Some(ActionKind::NewOwnerKey.into())),
+        step(
+            AdviceCause::Unclaimed,
+            "This prints the public key for that file.",
+            Some(ActionKind::ShowOwnerKey.into()),
+        ),
+        step(AdviceCause::Verify, send_key, Some(verify)),
     ]
 }
 
@@ -149,7 +158,11 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
         return Some(decision);
     }
     if !background.has_check {
-        return Some(step("checks_off", "Ask the operator to activate a check, and to turn checks on.", None));
+        return Some(step(
+            AdviceCause::ChecksOff,
+            "Ask the operator to activate a check, and to turn checks on.",
+            None,
+        ));
     }
 
     let without_result = advice::without_result(explanation, background);
@@ -164,12 +177,16 @@ fn cure(explanation: &Explanation, background: &Background) -> Option<Advice> {
 
     advice::partial_failure(explanation, background).or(without_result).or_else(|| match background.standing {
         Standing::Good => None,
-        Standing::Banned => Some(step("banned", "Keep the service running. The node returns on probation.", None)),
-        Standing::Probation => {
-            Some(step("probation", "Keep the service running. On probation, the ban policy may be stricter.", None))
+        Standing::Banned => {
+            Some(step(AdviceCause::Banned, "Keep the service running. The node returns on probation.", None))
         }
+        Standing::Probation => Some(step(
+            AdviceCause::Probation,
+            "Keep the service running. On probation, the ban policy may be stricter.",
+            None,
+        )),
         Standing::Warned | Standing::Suspended => {
-            Some(step("recovering", "Keep the service running until the node's standing is good.", None))
+            Some(step(AdviceCause::Recovering, "Keep the service running until the node's standing is good.", None))
         }
     })
 }

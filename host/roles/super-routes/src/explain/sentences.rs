@@ -6,7 +6,7 @@
 //! The facts come from two sources. [`Explanation`] is the JSON of the response, so its values are mostly texts.
 //! [`Background`] is never sent. It has the kernel's typed values, and the flags that choose between wordings.
 
-use api::kinds::AutomaticMove;
+use api::kinds::{AutomaticMove, RecentRound};
 use api::text::format_utc;
 use api::view::MoveView;
 use api::view::explanation::{
@@ -22,7 +22,6 @@ use kernel::settlement::grounds::PingResult;
 use kernel::settlement::standings::BAN_DEFERRED;
 
 use super::spans::Sentence;
-use super::stored::RecentRound;
 use super::{Background, checks, claims, facts, listed, outages, situation};
 
 /// Maximum length of a policy's config that a sentence quotes. A longer config is only in the JSON.
@@ -192,8 +191,8 @@ fn presence_sentence(seen: &SeenView, has_answered: bool, background: &Backgroun
         return listed::seen(seen, observation).into();
     }
 
-    match seen.presence.as_deref() {
-        presence if has_answered && presence == Presence::Down.name() => {
+    match &seen.presence {
+        Some(presence) if has_answered && *presence == Presence::Down => {
             "The node was down: it answered, but its service failed the check.".into()
         }
         None if observation == Some(Observation::FailedCheck) => {
@@ -335,7 +334,7 @@ fn payouts(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
 fn excuse(explanation: &Explanation, background: &Background) -> Vec<Sentence> {
     let Some(excuse) = &explanation.excuse else { return Vec::new() };
     let round = explanation.round;
-    let kind = ExcuseKind::parse(&excuse.kind);
+    let kind = excuse.kind.known();
     // Other sentences say more exactly why a round was suspect, and that a node was expelled or dropped.
     let is_expelled_or_dropped = !matches!(departure(explanation, background), Departure::Goodbye);
     if kind == Some(ExcuseKind::SuspectRound) {
@@ -377,7 +376,7 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     // The policy's reason explains the points that it asked for, not their absence.
     let reason = part.reason.as_ref().filter(|_| !exceptions.contains(&Exception::PointsWithheld));
 
-    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence.as_deref() == Presence::Up.name());
+    let is_up = explanation.seen.as_ref().is_some_and(|seen| seen.presence == Some(Presence::Up.into()));
     // A policy that knows nothing of checks would say that a node did not answer, although only its service failed.
     let lacks_service = !is_up && explanation.seen.as_ref().is_some_and(|seen| checks::has_answered(seen, background));
     text.push(if let Some(why) = listed::why_unpaid(explanation, background) {
@@ -415,9 +414,7 @@ fn payment(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
 }
 
 fn ends_suspension(moved: &MoveView) -> bool {
-    is_automatic(moved)
-        && moved.from == Standing::Suspended.name()
-        && Standing::parse(&moved.to).is_some_and(Standing::is_paid)
+    is_automatic(moved) && moved.from == Standing::Suspended && moved.to.known().is_some_and(Standing::is_paid)
 }
 
 /// Why a node left the queue in a round. The settlement records each of these as a goodbye.
@@ -542,7 +539,7 @@ pub(super) fn policy_sentence(role: &str, part: &PolicyPart) -> Sentence {
 /// Describes a change of standing. Its reason is left out if the sentence about the verdict has already given it.
 fn change(moved: &MoveView, verdict_reason: Option<&String>) -> String {
     let until = match moved.until_round {
-        Some(round) if moved.to == Standing::Banned.name() => format!(" through round {round}"),
+        Some(round) if moved.to == Standing::Banned => format!(" through round {round}"),
         _ => String::new(),
     };
 
@@ -582,7 +579,7 @@ fn others(others: &OthersHit) -> String {
 
 /// The other nodes that got one standing, with the names that are known.
 fn group_of(others: &OthersHit, count: u32, standing: Standing) -> String {
-    let moves = others.moves.iter().filter(|moved| moved.to == standing.name());
+    let moves = others.moves.iter().filter(|moved| moved.to == standing);
     let names = enumerate(moves.clone().map(|moved| label(moved.name.as_ref(), &moved.node)));
     match moves.count() {
         0 => format!("{count} {standing}"),

@@ -1,6 +1,7 @@
 //! A member's present situation in sentences: the sections "Now" and "Keys" of an explanation.
 
 use api::text::without_standing;
+use api::typed::Typed;
 use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, KeyView, MaintenanceWindow, NodeWarning, StateView};
 use kernel::Standing;
@@ -13,8 +14,8 @@ use super::spans::Sentence;
 use super::{Background, checks, facts, listed};
 
 /// The words for a standing in a sentence such as "The node is on probation".
-fn standing_words(standing: &str) -> &str {
-    match Standing::parse(standing) {
+fn standing_words(standing: &Typed<Standing>) -> &str {
+    match standing.known() {
         Some(Standing::Good) => "in good standing",
         Some(Standing::Probation) => "on probation",
         Some(Standing::Warned | Standing::Suspended | Standing::Banned) | None => standing,
@@ -22,7 +23,7 @@ fn standing_words(standing: &str) -> &str {
 }
 
 /// A standing with its reason, to the end of the sentence.
-fn standing_because(standing: &str, reason: Option<&String>) -> String {
+fn standing_because(standing: &Typed<Standing>, reason: Option<&String>) -> String {
     let rest = reason.and_then(|reason| without_standing(standing, reason));
     format!("{}{}", standing_words(standing), rest.map_or_else(|| because(reason), |rest| format!("{rest}.")))
 }
@@ -53,8 +54,7 @@ pub(super) fn now(explanation: &Explanation, background: &Background) -> Vec<Sen
     text.extend(checks::now(explanation, background).into_iter().map(Sentence::from));
 
     // An early warning names the same times as the thresholds, so it is left out if they give those times.
-    let has_times =
-        now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned.name());
+    let has_times = now.held_ahead.is_some() || now.thresholds.iter().any(|step| step.standing != Standing::Warned);
     for warning in &now.warnings {
         let repeats_thresholds = has_times && warning.is_early();
         if !repeats_thresholds {
@@ -85,14 +85,14 @@ fn expulsion(name: &str, key: &KeyView, now: &Situation, background: &Background
 }
 
 fn standing_sentence(name: &str, now: &Situation, background: &Background) -> Sentence {
-    let word = if background.serves_ban { Standing::Banned.name() } else { &now.standing };
-    let standing = standing_because(word, now.reason.as_ref());
+    let word = if background.serves_ban { Standing::Banned.into() } else { now.standing.clone() };
+    let standing = standing_because(&word, now.reason.as_ref());
     if background.standing == Standing::Good && facts::names_excuse(now, background) {
         return format!("Meanwhile, {name} stays {standing}").into();
     }
 
     // The standing outlasts its ban until the node returns.
-    let verb = if word == Standing::Banned.name() && now.until_ms.is_none() { "was" } else { "is" };
+    let verb = if word == Standing::Banned && now.until_ms.is_none() { "was" } else { "is" };
     format!("{name} {verb} {standing}").into()
 }
 

@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use api::kinds::RecentRound;
 use api::view::{MemberChecks, name_of};
 use kernel::checks::report::CheckReport;
 use kernel::members::Member;
 use kernel::policies::interface::Slot;
 use kernel::round::Presence;
 use kernel::round::blame::ExcuseKind;
-use kernel::round::facts::{Condition, Observation, RoundFacts};
+use kernel::round::facts::{Condition, RoundFacts};
 use kernel::settlement::exceptions::Exception;
 use kernel::settlement::grounds::{BanRecord, Grounds, Hits};
 use kernel::{Digest, LogIndex, MemberNumber, Move, MoveCause, NodeId, RoundId, RoundRecord, Seat, Standing, State};
@@ -326,34 +327,6 @@ fn row_of(record: &RoundRecord, numbers: &[MemberNumber]) -> Option<usize> {
 
 fn presence(record: &RoundRecord, at: usize) -> Presence {
     record.presence.get(at).copied().map_or(Presence::Unknown, Presence::from_code)
-}
-
-kernel::named_enum! {
-    /// How a member was seen in one of the rounds up to the explained one.
-    pub(super) enum RecentRound {
-        Up = "up",
-        Down = "down",
-        FailedCheck = "failed",
-        Doubtful = "suspect",
-        Maintenance = "maintenance",
-        Unknown = "unknown",
-        /// Not in the queue.
-        Out = "out",
-    }
-}
-
-impl RecentRound {
-    fn of(facts: RoundFacts) -> Self {
-        match facts.condition {
-            Condition::Up => Self::Up,
-            Condition::Down if facts.observation == Observation::FailedCheck => Self::FailedCheck,
-            Condition::Down => Self::Down,
-            Condition::Doubtful => Self::Doubtful,
-            Condition::Maintenance => Self::Maintenance,
-            Condition::Unobserved => Self::Unknown,
-            Condition::Out => Self::Out,
-        }
-    }
 }
 
 /// The member's facts in the stored rounds up to `last`, oldest first. An item is `None` if the member was out.

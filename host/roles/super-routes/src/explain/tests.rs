@@ -178,7 +178,7 @@ impl Run {
     fn check_advice(&mut self, text: &str, explanation: &Explanation, node: &NodeId) {
         let state = self.cluster.state.clone();
         let member = &state.members[node];
-        let has = |causes: &[&str]| explanation.advice.iter().any(|advice| causes.contains(&advice.cause.as_ref()));
+        let has = |causes: &[&str]| explanation.advice.iter().any(|advice| causes.contains(&advice.cause.as_str()));
 
         let repairs = ["no_connection", "no_answer", "maintenance"];
         let others = ["left", "policy", "operator", "recovering", "banned", "probation", "retired"];
@@ -202,7 +202,7 @@ impl Run {
             .reduce(|worst, other| if other.is_worse_than(worst) { other } else { worst });
 
         let incident = explanation.last_incident.as_ref();
-        assert_eq!(incident.map(|incident| incident.standing.as_ref()), worst.map(Standing::name), "{text}");
+        assert_eq!(incident.map(|incident| incident.standing.known().unwrap()), worst, "{text}");
 
         let is_over = worst.is_some() && standings.last() == Some(&Standing::Good);
         assert_eq!(incident.is_some_and(|incident| incident.ended_ms.is_some()), is_over, "{text}");

@@ -141,7 +141,7 @@ impl BanRequest {
 
     fn answer(&self, count: u64, until: RoundId, state: &Cluster) -> Banned {
         Banned {
-            node: self.first.filter(|_| self.has_node_field).map(|node| node.to_string()),
+            node: self.first.filter(|_| self.has_node_field).map(Into::into),
             changed: (!self.has_node_field).then_some(count),
             until_round: until.0,
             until_ms: state.round_end_ms(until),

@@ -58,7 +58,7 @@ fn describe(
     let last_excluded = member.hot.until.max(state.meta.settled.next());
 
     Ok(NodeChecked {
-        node: node.to_string(),
+        node: node.into(),
         name: non_empty(&member.profile.name),
         check,
         stored: is_stored,

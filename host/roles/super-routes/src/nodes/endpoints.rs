@@ -78,7 +78,7 @@ async fn set_endpoint(
 ) -> Result<ChangeResponse<ApprovedEndpoint>, Problem> {
     let by = by.about_members(vec![node]);
     let approved = ApprovedEndpoint {
-        node: node.to_string(),
+        node: node.into(),
         endpoint: endpoint.as_ref().map(ToString::to_string),
         server_name: endpoint.as_ref().and_then(Endpoint::server_name).map(Into::into),
     };

@@ -38,7 +38,7 @@ impl Order {
                 let member = member?;
                 let settled = state.meta.settled;
                 let ban_ended = member.ban(settled).is_some_and(|ban| ban.is_over);
-                SortValue::of_standing(member.hot.standing.name(), member.is_banned(settled), ban_ended)
+                SortValue::of_standing(member.hot.standing, member.is_banned(settled), ban_ended)
             }
             NodeField::Connected => Some(SortValue::Number(row.is_connected(node, observations, state).into())),
             NodeField::ConnectedFirst => {

@@ -230,10 +230,10 @@ pub struct TargetGroup {
 impl From<&PoolEntryView> for TargetGroup {
     fn from(entry: &PoolEntryView) -> Self {
         let fields = [
-            ("node", Some(entry.node.clone())),
+            ("node", Some(entry.node.to_string())),
             ("name", entry.name.clone()),
             ("class", Some(entry.class.to_string())),
-            ("scheme", entry.scheme.clone()),
+            ("scheme", entry.scheme.clone().map(String::from)),
             ("ip", entry.ip.clone()),
             ("path", entry.path.clone()),
             ("server_name", entry.server_name.clone()),
@@ -369,7 +369,7 @@ fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64
         round: meta.settled.0,
         settled_ms,
         trusted_round: nonzero_round(meta.trusted),
-        transport: active_transport(state).map(|transport| transport.name().into()),
+        transport: active_transport(state).map(Into::into),
         scope: None,
         candidates: None,
         entries: Vec::new(),

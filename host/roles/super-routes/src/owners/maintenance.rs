@@ -137,5 +137,5 @@ fn next_maintenance(node: &NodeId, member: &Member, now_ms: u64, state: &Cluster
     let window = MaintenanceWindow::next(member, now_ms, state)?;
     let mut others = MaintenanceWindow::all_open(member, now_ms, state);
     others.retain(|other| *other != window);
-    Some(NextMaintenance { node: node.to_string(), name: non_empty(&member.profile.name), window, others })
+    Some(NextMaintenance { node: node.into(), name: non_empty(&member.profile.name), window, others })
 }

@@ -76,7 +76,7 @@ async fn process_claim(app: &App, request: Request) -> Result<ClaimOutcome, Prob
 
     match reply {
         Ok(Reply::Claimed(Claimed { paid, earned, wallet, .. })) => {
-            let paid = Paid { claim: digest.to_string(), paid: paid.0, earned: earned.0, wallet: wallet.0, repeated };
+            let paid = Paid { claim: digest.into(), paid: paid.0, earned: earned.0, wallet: wallet.0, repeated };
             Ok(ClaimOutcome { result: Ok(paid), repeated })
         }
         Ok(reply) => Err(unexpected_reply(&reply)),

@@ -44,7 +44,7 @@ fn compensation_dry_run(state: &Cluster, lines: &[Compensation], key: Option<Dig
 
 fn describe_line(state: &Cluster, line: &Compensation, refused: Option<Rejection>) -> DryRunLine {
     DryRunLine {
-        node: line.node.to_string(),
+        node: line.node.into(),
         name: state.members.get(&line.node).and_then(|member| non_empty(&member.profile.name)),
         points: line.points.0,
         round: line.round.0,

@@ -389,7 +389,7 @@ impl Request {
             }
             let total = amounts.iter().copied().fold(Amounts::default(), Amounts::plus);
             nodes.push(NodeEarnings {
-                node: earner.node.to_string(),
+                node: earner.node.into(),
                 name,
                 earned,
                 former: lost_ms.is_some(),

@@ -36,7 +36,7 @@ pub async fn statements(
             let progress = state.validators.set.iter().map(|validator| {
                 let report = reports.get(&validator.node).unwrap_or_default();
                 ValidatorProgress {
-                    node: validator.node.to_string(),
+                    node: validator.node.into(),
                     name: non_empty(&validator.name),
                     checked_round: nonzero_round(report.checked),
                     problem: report.problem,

@@ -49,8 +49,5 @@ pub async fn transfer(State(app): State<App>, request: Request) -> Result<Change
     let amount = done.amount.0;
     let credited = done.credited.0;
     let wallet = done.wallet.0;
-    Ok(ChangeResponse(
-        StatusCode::OK,
-        TransferDone { transfer: digest.to_string(), amount, credited, wallet, repeated },
-    ))
+    Ok(ChangeResponse(StatusCode::OK, TransferDone { transfer: digest.into(), amount, credited, wallet, repeated }))
 }

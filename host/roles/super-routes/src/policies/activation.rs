@@ -142,8 +142,7 @@ async fn not_ready(app: &App, policy: Digest) -> Option<Problem> {
     let replicas = read.await.ok()?.body;
 
     let super_count = replicas.len();
-    let missing: Vec<ReplicaView> =
-        replicas.into_iter().filter(|replica| replica.state != Readiness::Ready.name()).collect();
+    let missing: Vec<ReplicaView> = replicas.into_iter().filter(|replica| replica.state != Readiness::Ready).collect();
     let is_majority_ready = missing.len() * 2 < super_count;
     if is_majority_ready {
         return None;

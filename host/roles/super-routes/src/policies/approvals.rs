@@ -178,8 +178,8 @@ pub async fn approve(State(app): State<App>, request: Request) -> Result<ChangeR
 
     let approved = app.read_changed(move |state| {
         Some(PolicyApproved {
-            slot: slot?.name().into(),
-            digest: policy.to_string(),
+            slot: slot?.into(),
+            digest: policy.into(),
             name: non_empty(&state.policies.get(&policy)?.description.name),
             approvals: ApprovalsView::of(&policy, state)?,
         })

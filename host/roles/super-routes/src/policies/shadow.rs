@@ -50,7 +50,7 @@ pub async fn report(
     require_round_slot(slot)?;
     let simulation = app.part.shadows.status(slot);
     app.read(Freshness::LOCAL, move |_| ShadowOf {
-        slot: slot.name().into(),
+        slot: slot.into(),
         shadow: simulation.as_ref().map(ShadowView::from_simulation),
     })
     .await

@@ -167,21 +167,21 @@ fn staged_view(slot: Slot, staged: &Staged, assessment: Assessment, state: &Clus
     let removed = staged
         .removed
         .as_ref()
-        .map(|removed| RemovedView { digest: removed.policy.to_string(), name: non_empty(&removed.name) });
+        .map(|removed| RemovedView { digest: removed.policy.into(), name: non_empty(&removed.name) });
 
     let mut notes = Vec::from_iter(reset_keys_note(slot, row.into(), state));
     notes.extend(state.missing_label_values(row).map(|missing| missing.to_string()));
 
     Some(StagedView {
-        slot: slot.name().into(),
-        digest: staged.policy.to_string(),
-        component: row.component.to_string(),
-        config_digest: row.config_digest.to_string(),
+        slot: slot.into(),
+        digest: staged.policy.into(),
+        component: row.component.into(),
+        config_digest: row.config_digest.into(),
         name: non_empty(&row.description.name),
         version: non_empty(&row.description.version),
         memory_bytes: row.description.memory_bytes,
         memory_schema: non_empty(&row.description.memory_schema),
-        incoming_memory: handover.incoming_memory().map(|memory| memory.name().into()),
+        incoming_memory: handover.incoming_memory().map(Into::into),
         handover: Some(handover.into()),
         memory_empty: staged.memory_empty,
         strikes_reset: staged.strikes_reset,
@@ -327,7 +327,7 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         state.candidate_to_evict(slot, &digest).and_then(|oldest| Some((oldest, state.policies.get(&oldest)?)));
 
     DryRunView {
-        digest: digest.to_string(),
+        digest: digest.into(),
         name: non_empty(&policy.description.name),
         version: non_empty(&policy.description.version),
         differences: None,
@@ -337,7 +337,7 @@ fn preview_view(slot: Slot, digest: Digest, policy: PolicyParts<'_>, state: &Clu
         notes: Vec::from_iter(reset_keys_note(slot, policy, state)),
         handover: Some(handover.into()),
         removes: evicted
-            .map(|(oldest, row)| RemovedView { digest: oldest.to_string(), name: non_empty(&row.description.name) }),
+            .map(|(oldest, row)| RemovedView { digest: oldest.into(), name: non_empty(&row.description.name) }),
         trial: None,
         verdict: None,
     }
@@ -356,7 +356,7 @@ async fn try_check(app: &App, node: NodeId, policy: &Admitted, config: &str) -> 
 
     let mut check = CheckView::of(seat, observer, result, &policy.description.reasons);
     check.text = non_empty(&text_with_address(&check.text.unwrap_or_default(), resolved));
-    Ok(TrialView { node: node.to_string(), name, url, check })
+    Ok(TrialView { node: node.into(), name, url, check })
 }
 
 /// The parts of the form.

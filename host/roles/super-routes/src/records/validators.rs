@@ -80,7 +80,7 @@ fn validator_view(
 ) -> ValidatorView {
     let counts = copies.counts_of(&validator.node);
     ValidatorView {
-        node: validator.node.to_string(),
+        node: validator.node.into(),
         name: api::view::non_empty(&validator.name),
         address: validator.address.clone(),
         connected: at_this_super.contains(&validator.node),
@@ -93,7 +93,7 @@ fn validator_view(
 fn unsealed_views(failures: BTreeMap<u64, CollectorFailure>) -> Vec<UnsealedView> {
     let mut views = Vec::new();
     for (batch, CollectorFailure { collector, reason }) in failures {
-        views.push(UnsealedView { batch, collector: collector.to_string(), reason });
+        views.push(UnsealedView { batch, collector: collector.into(), reason });
     }
     views
 }

@@ -327,10 +327,10 @@ impl RebuiltCall<'_> {
 
         InputsView {
             round: round.number,
-            slot: self.inputs.slot.name().into(),
+            slot: self.inputs.slot.into(),
             cluster: self.state.meta.cluster.to_string(),
-            policy: self.policy_digest.to_string(),
-            component: self.row.component.to_string(),
+            policy: self.policy_digest.into(),
+            component: self.row.component.into(),
             name: non_empty(&self.row.description.name).unwrap_or_default(),
             version: non_empty(&self.row.description.version).unwrap_or_default(),
             config: serde_json::from_str(&self.row.config).unwrap_or_default(),
@@ -340,7 +340,7 @@ impl RebuiltCall<'_> {
             answers_wasi: self.row.description.answers_wasi,
             answers_clock: self.row.description.answers_clock,
             answers_seed: self.row.description.answers_seed,
-            input: self.input_digest.to_string(),
+            input: self.input_digest.into(),
             now_ms: round.now_ms,
             elapsed_ms: round.elapsed_ms,
             interval_ms: round.interval_ms,
@@ -367,7 +367,7 @@ impl RebuiltCall<'_> {
         let checks = self.settle.report.checks.as_ref();
 
         InputRow {
-            node: node.to_string(),
+            node: node.into(),
             name: name.unwrap_or_default(),
             presence: cell(&members.presence, at),
             facts: cell(&members.facts, at),
@@ -437,5 +437,5 @@ fn cell<T: Copy + Default>(column: &[T], at: usize) -> T {
 }
 
 fn fault_view(fault: &Fault) -> FaultSaid {
-    FaultSaid { kind: fault.kind.name().into(), message: fault.message.clone() }
+    FaultSaid { kind: fault.kind.into(), message: fault.message.clone() }
 }

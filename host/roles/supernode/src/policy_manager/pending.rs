@@ -56,7 +56,7 @@ impl HeldVerdict {
     /// Other limits may cure a fault, and another round may bring a missing result. Any other concern stays, because a
     /// harmful policy must not pass in the one round that happens to suit it.
     fn is_current(&self, state: &State) -> bool {
-        let has_result = self.concerns.iter().any(|concern| concern.kind != ConcernKind::NoResult.name());
+        let has_result = self.concerns.iter().any(|concern| concern.kind != ConcernKind::NoResult);
         self.settings_version == state.meta.settings_version && (has_result || self.settled == state.meta.settled)
     }
 }

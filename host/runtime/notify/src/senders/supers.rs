@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::events::{EventKind, WarningEvent};
 use api::kinds::OwnerEventKind;
 use api::text::format_utc;
+use api::typed::Typed;
 use api::view::{Cause, GroupTallies, MoveView, OwnerEvent, name_of, successor};
 use kernel::checks::certificate::Expiry;
 use kernel::members::Member;
 use kernel::round::Presence;
-use kernel::{NodeId, RoundId, Standing, State};
+use kernel::{NodeId, RoundId, State};
 use rest::bus::Event;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -80,7 +81,7 @@ impl ReportedMembers {
                 let moved: MoveView = data(event)?;
                 let subject = subject(&moved.node, moved.name.as_deref(), event.time_ms)?;
                 let cause = moved.policy.and_then(|_| cause_of(&subject.node));
-                let standing = Standing::parse(&moved.to)?;
+                let standing = moved.to.known()?;
                 (subject.node, subject.standing(standing, moved.reason.as_deref(), moved.until_ms, cause.as_ref()))
             }
             EventKind::Warning => {
@@ -199,8 +200,8 @@ fn data<T: DeserializeOwned>(event: &Event) -> Option<T> {
     serde_json::from_str(event.data()).ok()
 }
 
-fn subject<'a>(node: &str, name: Option<&'a str>, time_ms: u64) -> Option<Subject<'a>> {
-    Some(Subject { node: NodeId::parse(node).ok()?, name, time_ms })
+fn subject<'a>(node: &Typed<NodeId>, name: Option<&'a str>, time_ms: u64) -> Option<Subject<'a>> {
+    Some(Subject { node: node.known()?, name, time_ms })
 }
 
 fn about_owner(event: &OwnerEvent, subject: Subject<'_>) -> Option<Notification> {
@@ -213,7 +214,7 @@ fn about_owner(event: &OwnerEvent, subject: Subject<'_>) -> Option<Notification>
         Some(notification.in_plural(plural, &window))
     };
 
-    match OwnerEventKind::parse(&event.what)? {
+    match event.what.known()? {
         // Only the maintenance of operators has a reason.
         OwnerEventKind::Maintenance if reason.is_some() => {
             maintenance("has an operator's", "have an operator's maintenance")

@@ -54,7 +54,7 @@ pub async fn whoami(State(app): State<App>, request: Request) -> Result<Json<Ide
     Ok(Json(Identity {
         client: WhoAmI {
             name: named.map(|named| named.name.clone()),
-            role: operator.as_ref().map(|operator| operator.role().name().into()),
+            role: operator.as_ref().map(|operator| operator.role().into()),
             expires_ms: named.and_then(|named| named.expires_ms).or(caller.key_token.map(|(_, ms)| ms)),
         },
         by: operator.as_ref().map(|operator| if matches!(operator, OperatorAuth::Socket) { "socket" } else { "token" }),

@@ -8,6 +8,7 @@ use api::events::{
 use api::hint;
 use api::kinds::RecordEventKind;
 use api::text::capture_hint;
+use api::typed::Typed;
 use api::view;
 use kernel::policies::interface::Slot;
 use kernel::records::order::Batch;
@@ -35,7 +36,7 @@ impl Events {
                     Err((penalty, earned)) => ("overclaim", None, Some(penalty.0), earned.0, None),
                 };
 
-                let node = node.to_string();
+                let node = node.into();
                 let result = result.into();
                 let data = ClaimEvent { time_ms: now_ms, node, name, result, paid, penalty, earned, wallet };
                 self.publish(EventKind::Claim, now_ms, data);
@@ -48,10 +49,10 @@ impl Events {
 
                 let data = PolicyEvent {
                     time_ms: now_ms,
-                    slot: slot.name().into(),
-                    policy: policy.map(|digest| digest.to_string()),
+                    slot: slot.into(),
+                    policy: policy.map(Into::into),
                     name,
-                    what: kind.name().into(),
+                    what: kind.into(),
                     round: Some(round.0),
                     detail: detail.clone(),
                     hint: hint.as_ref().map(ToString::to_string),
@@ -81,7 +82,7 @@ impl Events {
                 self.publish(
                     EventKind::Leader,
                     now_ms,
-                    LeaderEvent { time_ms: now_ms, term: term.0, leader: leader.to_string() },
+                    LeaderEvent { time_ms: now_ms, term: term.0, leader: leader.into() },
                 );
             }
             ClusterEvent::Changed(change) => {
@@ -100,7 +101,7 @@ impl Events {
                 let set = state.validators.set.len();
                 let data = RecordEvent {
                     time_ms: now_ms,
-                    what: RecordEventKind::Validators.name().into(),
+                    what: RecordEventKind::Validators.into(),
                     version: Some(*version),
                     validators: Some(set as u64),
                     quorum: Some(state.quorum() as u64),
@@ -131,7 +132,7 @@ impl Events {
     ) {
         let data = RecordEvent {
             time_ms: now_ms,
-            what: RecordEventKind::Sealed.name().into(),
+            what: RecordEventKind::Sealed.into(),
             batch: Some(batch),
             first_sequence: Some(first),
             count: Some(count),
@@ -149,7 +150,7 @@ impl Events {
             now_ms,
             RecordEvent {
                 time_ms: now_ms,
-                what: RecordEventKind::Stuck.name().into(),
+                what: RecordEventKind::Stuck.into(),
                 batch: Some(batch),
                 detail: Some(detail.into()),
                 ..RecordEvent::default()
@@ -161,8 +162,8 @@ impl Events {
     pub fn publish_shadow_round(&self, slot: Slot, policy: Digest, round: &RoundDifference, now_ms: u64) {
         let data = ShadowEvent {
             time_ms: now_ms,
-            slot: slot.name().into(),
-            policy: policy.to_string(),
+            slot: slot.into(),
+            policy: policy.into(),
             round: round.round.0,
             paid_otherwise: round.differing_points,
             placed_otherwise: round.differing_standings,
@@ -177,7 +178,7 @@ impl Events {
     pub fn publish_warning(&self, now_ms: u64, round: RoundId, node: &NodeId, name: Option<&str>, warning: &str) {
         let data = WarningEvent {
             time_ms: now_ms,
-            node: node.to_string(),
+            node: node.into(),
             name: name.map(Into::into),
             round: round.0,
             warning: warning.into(),
@@ -198,8 +199,8 @@ impl Events {
             time_ms,
             round: status.round.0,
             state: report.state.as_deref().map(view::StateView::from).unwrap_or_default(),
-            presence: status.presence.name().map(Into::into),
-            standing: status.standing.name().into(),
+            presence: Typed::observed(status.presence),
+            standing: status.standing.into(),
             reason: view::non_empty(&status.reason),
             earned: status.earned.0,
             wallet: status.wallet.0,

@@ -64,7 +64,7 @@ pub fn dry_run(
     // Only a run up to the last round ends with the present labels.
     let state = run.as_ref().map(Run::state).filter(|state| state.meta.settled >= active.last);
     view.notes.extend(state.and_then(|state| state.missing_label_values(&candidate.row)).map(|it| it.to_string()));
-    Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.to_string(), differences, ..view })))
+    Ok(DryRun::Rounds(Box::new(DryRunView { digest: candidate.digest.into(), differences, ..view })))
 }
 
 /// Runs a signing policy and the active one on the stored records. The sealed verdicts may be those of earlier policies.
@@ -100,7 +100,7 @@ async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<DryRunV
         let mut description = row.description.clone();
         description.name = active.name.clone()?;
         description.version = active.version.clone().unwrap_or_default();
-        Some((active.component.parse().ok()?, active.config.to_string(), description))
+        Some((active.component.known()?, active.config.to_string(), description))
     });
     let active = active.as_ref().map(|(component, config, description)| PolicyParts {
         component: *component,

@@ -125,7 +125,7 @@ pub(super) fn has_used_files(report: &RestoreView) -> bool {
 }
 
 fn has_merged(report: &RestoreView) -> bool {
-    let mut conflicts = report.lost.iter().filter(|kind| kind.kind == Subject::Conflicts.name());
+    let mut conflicts = report.lost.iter().filter(|kind| kind.kind == Subject::Conflicts);
     conflicts.any(|kind| kind.examples.iter().any(|name| name == PREVIOUS_FOLDER))
 }
 
@@ -153,10 +153,10 @@ pub(super) fn report_text(report: &RestoreView, length: Length) -> String {
     if has_merged(report) {
         lines.push(MERGE_ADVICE.into());
     }
-    if report.applied.iter().any(|kind| kind.kind == Subject::Validators.name()) {
+    if report.applied.iter().any(|kind| kind.kind == Subject::Validators) {
         lines.push("the listed validators sign again; to object to one, run `pingward validators remove NODE`".into());
     }
-    if report.applied.iter().any(|kind| kind.kind == Subject::Supers.name()) {
+    if report.applied.iter().any(|kind| kind.kind == Subject::Supers) {
         lines.push("each listed super returns only after `pingward cluster rejoin` in its folder".into());
     }
 

@@ -57,7 +57,7 @@ fn verdict(checked: &NodeChecked) -> Result<(), Failure> {
     let key = short(&checked.node);
     let explain = format!("`pingward explain {key}` says what to do");
 
-    match CheckOutcome::parse(&checked.check.outcome).unwrap_or_default() {
+    match checked.check.outcome.known().unwrap_or_default() {
         CheckOutcome::Passed if checked.in_pool => Ok(()),
         CheckOutcome::Passed => {
             let cause = checked.state.state_cause.as_deref().unwrap_or("waits for the next round");

@@ -7,6 +7,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::base::plain;
 use kernel::checks::service::Endpoint;
+use kernel::members::list::sync::RowEffect;
 
 use crate::list_file::{LastCell, ListFile, names};
 
@@ -46,11 +47,11 @@ pub async fn check_end(api: &ApiClient, preview: &ListSynced, file: &ListFile) -
 
 /// The member that the row with this URL stood for before it was cut off.
 fn earlier_member<'a>(changes: &'a [ListChange], cell: &LastCell, url: &str) -> Option<&'a ListChange> {
-    let own = changes.iter().find(|change| change.url == url && change.kind != "dropped")?;
-    let mut dropped = changes.iter().filter(|change| change.kind == "dropped");
+    let own = changes.iter().find(|change| change.url == url && change.kind != RowEffect::Dropped)?;
+    let mut dropped = changes.iter().filter(|change| change.kind == RowEffect::Dropped);
 
     // A row that has lost a part of its identity adds a member, and drops its own.
-    match (cell, own.kind == "added") {
+    match (cell, own.kind == RowEffect::Added) {
         (LastCell::Url, true) => dropped.find(|change| is_beginning(url, &change.url)),
         (LastCell::Id, true) => dropped.find(|change| change.url == url),
         (LastCell::Url | LastCell::Label(_), false) => Some(own),

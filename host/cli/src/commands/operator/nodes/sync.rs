@@ -243,7 +243,7 @@ fn changes_text(synced: &ListSynced, limit: usize) -> String {
     let mut columns = Columns::new(&["change", "name", "url"]);
     let mut hidden = 0;
     let mut changes: Vec<_> = synced.changes.iter().collect();
-    changes.sort_by_key(|change| &change.kind);
+    changes.sort_by_key(|change| change.kind.as_str());
     for of_kind in changes.chunk_by(|one, next| one.kind == next.kind) {
         of_kind.iter().take(limit).for_each(|it| columns.row([field(&it.kind), field(&it.name), field(&it.url)]));
         hidden += of_kind.len().saturating_sub(limit);

@@ -82,7 +82,7 @@ impl VerifyOwner {
         }
 
         match &detail.node.owner {
-            Some(known) if *known != owner.to_string() => {
+            Some(known) if *known != owner => {
                 let message = format!("{name} belongs to {known} already, but its host serves the key {owner}");
                 return Err(Failure::new(
                     message,

@@ -166,7 +166,7 @@ impl Close {
 
 fn lacks_after(answer: &PayoutAnswer) -> bool {
     let mut warnings = answer.preview.iter().flat_map(|preview| &preview.warnings);
-    warnings.any(|warning| warning.code == PayoutWarningCode::NoAfter.name())
+    warnings.any(|warning| warning.code == PayoutWarningCode::NoAfter)
 }
 
 pub fn preview_text(preview: &PayoutPreview, limit: usize) -> String {

@@ -175,7 +175,7 @@ impl Export {
         let budget = budget.map(|price| sheet.decimals.parse(&price.value)).transpose().map_err(too_large)?;
         let report = Report {
             name: payout.name,
-            digest: payout.digest,
+            digest: payout.digest.into(),
             addresses: sheet.lines.len(),
             points: sheet.last.points,
             returned_points: payout.returned.points,

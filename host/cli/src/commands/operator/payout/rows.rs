@@ -8,7 +8,7 @@ use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{PayoutRow, rows_digest};
-use kernel::{Digest, NodeId, Points};
+use kernel::{Digest, Points};
 use serde_json::Value;
 
 use super::ROUTE;
@@ -61,7 +61,7 @@ fn checked(payout: &PayoutView, rows: Vec<PayoutRowView>) -> Option<Rows> {
     let rows = rows.into_iter().map(stored_row).collect::<Option<Vec<_>>>()?;
 
     let points: i128 = rows.iter().map(|row| i128::from(row.points.0)).sum();
-    let is_whole = rows_digest(&rows).to_string() == payout.digest && points == i128::from(payout.points);
+    let is_whole = payout.digest == rows_digest(&rows) && points == i128::from(payout.points);
     if !is_whole || returned.len() as u64 != payout.returned.members {
         return None;
     }
@@ -83,9 +83,12 @@ fn stored_row(row: PayoutRowView) -> Option<PayoutRow> {
 
     Some(PayoutRow {
         points_before: None,
-        node: NodeId::parse(&row.node).ok()?,
+        node: row.node.known()?,
         name: row.name.unwrap_or_default(),
-        owner: row.owner.as_deref().map(NodeId::parse).transpose().ok()?,
+        owner: match row.owner {
+            Some(owner) => Some(owner.known()?),
+            None => None,
+        },
         address: PayoutAddress::parse(&row.address).ok()?,
         points: Points(row.points),
     })
@@ -104,7 +107,7 @@ mod tests {
     #[test]
     fn a_changed_or_missing_row_is_noticed() {
         let stored = rows(&[(FIRST, 7), (SECOND, 5)]);
-        let payout = PayoutView { points: 12, digest: rows_digest(&stored).to_string(), ..payout() };
+        let payout = PayoutView { points: 12, digest: rows_digest(&stored).into(), ..payout() };
         let row = |address, points| json!({ "node": KEY, "address": address, "points": points, "returned": false });
         let read = |rows: Value| checked(&payout, decode(&rows).unwrap());
 

@@ -261,7 +261,7 @@ async fn mode_text(api: &ApiClient) -> Option<&'static str> {
     let status: Status = api.read("/v1/status").await.ok()?;
     Some(match status.group?.service_checks {
         None => "checks are off: `pingward cluster set checks.mode observe` starts them",
-        Some(checks) if checks.mode == CheckMode::Enforce.name() => "a node that fails it is down",
+        Some(checks) if checks.mode == CheckMode::Enforce => "a node that fails it is down",
         Some(_) => "its results are only observed",
     })
 }

@@ -117,11 +117,11 @@ impl Subject {
     }
 
     fn mismatch_hint(&self, slot: Slot, policies: &PoliciesView) -> String {
-        let component = self.parts.as_ref().map(|(component, _)| component.to_string());
+        let component = self.parts.as_ref().map(|(component, _)| *component);
         let row = policies.slots.get(slot);
         let mut staged = row.staged.iter().chain(&row.shadow);
 
-        match staged.find(|policy| Some(&policy.component) == component.as_ref()) {
+        match staged.find(|policy| component.is_some_and(|component| policy.component == component)) {
             Some(other) => format!(
                 "this component is staged with another config, {}; if you approve of it, pass it with --policy-config",
                 field(&other.config)
@@ -200,7 +200,7 @@ pub mod tests {
 
     /// The approvals of a policy that needs two of alice, bob and carol, of whom the first `count` have signed.
     pub fn approvals(count: usize) -> Option<ApprovalsView> {
-        let all = ["alice", "bob", "carol"].map(|name| ApproverView { name: name.into(), key: String::new() });
+        let all = ["alice", "bob", "carol"].map(|name| ApproverView { name: name.into(), key: Default::default() });
         let (signed, missing) = all.split_at(count);
         Some(ApprovalsView { approved: count >= 2, threshold: 2, signed: signed.into(), missing: missing.into() })
     }
@@ -228,7 +228,7 @@ pub mod tests {
     fn another_config_of_the_same_component_is_shown() {
         let subject = read("builtin:ban-strikes", None).unwrap();
         let mut policies = PoliciesView::default();
-        let component = Digest::of(builtin::BAN.component).to_string();
+        let component = Digest::of(builtin::BAN.component).into();
         policies.slots.ban.staged.push(PolicyView { component, config: json!({ "ban": 5 }), ..PolicyView::default() });
 
         assert!(subject.mismatch_hint(Slot::Ban, &policies).contains(r#"another config, {"ban":5};"#));

@@ -117,7 +117,7 @@ impl<'a> Progress<'a> {
             Some(why) => format!("{}: {why}", node_name(node)),
             None => node_name(node),
         };
-        self.nodes.iter().filter(|node| node.state == state.name()).map(text).collect()
+        self.nodes.iter().filter(|node| node.state == state).map(text).collect()
     }
 }
 

@@ -44,7 +44,7 @@ impl RestoreFile {
         let (file, file_config) = self.named_file()?;
         let destination = Destination::find(&file, Existing::Keep)?.shared();
         let component = download_component(&api, &active.component).await?;
-        if Digest::of(&component).to_string() != active.component {
+        if active.component != Digest::of(&component) {
             return Err(Failure::new("the downloaded component has another digest", "retry, or ask another super"));
         }
 

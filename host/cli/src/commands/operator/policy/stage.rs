@@ -227,7 +227,7 @@ impl Stage {
             let _ = output.explain(&staged_text(&staged));
         }
 
-        let digest = staged.digest.clone();
+        let digest = staged.digest.to_string();
         let activation = activation.inspect_err(explain).map_err(|failure| failure.with("digest", digest))?;
         let has_changed = !activation.answer.get("round").is_some_and(Value::is_null);
         if let (Value::Object(all), Value::Object(more)) = (&mut answer, activation.answer) {
@@ -270,7 +270,7 @@ pub async fn dry_run_here(
 
 fn staged_text(answer: &StagedView) -> String {
     let replicas = &answer.replicas;
-    let ready = replicas.iter().filter(|replica| replica.state == Readiness::Ready.name()).count();
+    let ready = replicas.iter().filter(|replica| replica.state == Readiness::Ready).count();
     let supers = pluralize(&replicas.len(), "super", "supers");
     let others = if ready < replicas.len() { "; see the others with `pingward policy status`" } else { "" };
 

@@ -26,7 +26,7 @@ pub struct PolicySwitch {
 
 impl PolicySwitch {
     fn of(change: ChangeView, slot: Slot) -> Option<Self> {
-        if change.slot.as_deref() != Some(slot.name()) || !KINDS.contains(&&*change.kind) {
+        if change.slot != Some(slot.into()) || !KINDS.contains(&&*change.kind) {
             return None;
         }
 

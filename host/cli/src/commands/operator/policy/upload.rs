@@ -107,6 +107,6 @@ async fn show_progress(api: &ApiClient, component: Digest) -> Infallible {
 /// `None` unless the supers have a part of the component. If the super fails, the upload itself reports that.
 async fn stored_percent(api: &ApiClient, component: Digest) -> Option<u64> {
     let policies: PoliciesView = api.read("/v1/policies").await.ok()?;
-    let upload = policies.uploads.iter().find(|upload| upload.component == component.to_string())?;
+    let upload = policies.uploads.iter().find(|upload| upload.component == component)?;
     Some(upload.received_bytes.saturating_mul(100).checked_div(upload.bytes)?.min(100))
 }

@@ -147,7 +147,7 @@ impl Candidate {
     }
 
     fn view(&self) -> PoolCandidate {
-        PoolCandidate { node: self.node.to_string(), origin: self.origin, pending: self.is_pending }
+        PoolCandidate { node: self.node.into(), origin: self.origin, pending: self.is_pending }
     }
 }
 
@@ -189,10 +189,10 @@ impl Row {
     fn view(&self, ip: Option<IpAddr>) -> PoolEntryView {
         let endpoint = &self.endpoint;
         PoolEntryView {
-            node: self.member.node.to_string(),
+            node: self.member.node.into(),
             name: non_empty(&self.name),
             class: self.member.class,
-            scheme: self.scheme.map(|scheme| scheme.name().into()),
+            scheme: self.scheme.map(Into::into),
             address: endpoint.address(),
             host: match &endpoint.host {
                 Host::Ip(ip) => IpAddr::from(*ip).to_string(),

@@ -238,7 +238,7 @@ async fn read_csv(app: App, payout: Payout, start: usize) -> Result<csv_file::Pa
 
 fn csv_cells(row: PayoutRowView) -> [String; COLUMNS.len()] {
     [
-        row.node,
+        row.node.into(),
         plain::for_spreadsheet(&row.name.unwrap_or_default()),
         plain::address_for_spreadsheet(&row.address),
         row.points.to_string(),

@@ -113,7 +113,7 @@ impl Rounds {
             None => Some(timed_out()),
         };
         // If both runs fail, only the synthetic run's fault is shown, because it has more detail.
-        let found = found.filter(|found| fault.is_none() || found.kind != ConcernKind::Faults.name());
+        let found = found.filter(|found| fault.is_none() || found.kind != ConcernKind::Faults);
 
         let mut concerns =
             Vec::from_iter(fault.map(|fault| PolicyConcern::new(ConcernKind::Faults, fault.to_string())));

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
+use api::typed::Typed;
 use api::view::{FailureView, PoliciesView, PolicyView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -78,7 +79,7 @@ pub struct SlotPlan {
     pub policy: FilePolicy,
     pub state: SlotState,
     /// The digest of the policy that is active or scheduled, or that is to be activated.
-    pub digest: String,
+    pub digest: Typed<Digest>,
     /// `None` if the digest is that of the file's own component.
     pub label: Option<Label>,
     /// The fault for which the cluster has replaced this policy.
@@ -122,12 +123,12 @@ pub async fn compare(api: &ApiClient, policies: Vec<FilePolicy>) -> Result<Vec<S
 
 async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FilePolicy) -> Result<SlotPlan, Failure> {
     let config_digest = Digest::of(policy.source.config.as_bytes());
-    let own_digest = Digest::of_policy(Digest::of(&policy.component), config_digest).to_string();
+    let own_digest = Digest::of_policy(Digest::of(&policy.component), config_digest);
     let mut matches = Vec::new();
     for stored in policies_of_slot(cluster, policy.slot) {
         if stored.digest == own_digest {
             matches.push(Match { stored, label: None });
-        } else if stored.config_digest == config_digest.to_string()
+        } else if stored.config_digest == config_digest
             && let Some(label) = shared_label(api, &policy, stored).await?
         {
             matches.push(Match { stored, label: Some(label) });
@@ -149,7 +150,8 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         None | Some(_) => (SlotState::Differs, active.or_else(|| most_approved(&matches))),
     };
 
-    let is_match = |digest: &String| *digest == own_digest || matches.iter().any(|it| it.stored.digest == *digest);
+    let is_match =
+        |digest: &Typed<Digest>| *digest == own_digest || matches.iter().any(|it| it.stored.digest == *digest);
     let mut replaced = row.failures.iter().filter(|failure| failure.replaced && is_match(&failure.digest));
     let replaced_after = if state == SlotState::Differs { replaced.next_back().cloned() } else { None };
 
@@ -167,7 +169,7 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
     {
         policy.component = download_component(api, &found.stored.component).await?;
     }
-    let digest = chosen.map_or(own_digest, |found| found.stored.digest.clone());
+    let digest = chosen.map_or_else(|| own_digest.into(), |found| found.stored.digest.clone());
     Ok(SlotPlan { policy, state, digest, label, replaced_after, replaced_change, passed_cases: None, preview: None })
 }
 

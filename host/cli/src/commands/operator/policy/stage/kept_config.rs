@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     fn stored(name: &str, number: u32) -> PolicyView {
-        let digest = format!("{name}-{number}");
+        let digest = format!("{name}-{number}").into();
         PolicyView { digest, name: Some(name.into()), config: json!({ "n": number }), ..PolicyView::default() }
     }
 
@@ -216,7 +216,7 @@ mod tests {
     fn switch_from(name: &str, number: u32, is_described: bool) -> PolicySwitch {
         let PolicyView { digest, component, config, .. } = stored(name, number);
         let replaced = is_described.then(|| ReplacedPolicy { name: name.into(), component, config });
-        PolicySwitch { from: digest, to: "any".into(), round: RoundId(1), is_rollback: false, replaced }
+        PolicySwitch { from: digest.into(), to: "any".into(), round: RoundId(1), is_rollback: false, replaced }
     }
 
     fn known(switches: &[PolicySwitch]) -> (String, bool) {
