@@ -73,7 +73,7 @@ fn neither_an_upgrade_nor_a_restore_changes_an_older_cluster() {
     wait_for_rounds(&site.api, 4);
     assert_eq!(in_cluster(&site), json!(["open", false]));
 
-    site.run_ok(&["cluster", "backup", "lab.backup"]);
+    site.run_ok(&["cluster", "backup", "lab.backup", "--no-records"]);
     upgraded.stop();
     std::fs::remove_dir_all(site.folder.join("data")).unwrap();
     site.run_ok(&["cluster", "restore", "lab.backup", "--no-previous"]);

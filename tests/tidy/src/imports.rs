@@ -337,7 +337,8 @@ fn the_kernels_base_imports_no_other_folder_and_none_imports_replay() {
             let is_allowed = if folder == "base" {
                 used.starts_with("base") || used.starts_with("named_enum!")
             } else {
-                folder == "replay" || !used.starts_with("replay")
+                // The transcripts are the tests of the whole kernel.
+                folder == "replay" || folder == "transcripts" || !used.starts_with("replay")
             };
             assert!(is_allowed, "{} may not use crate::{used}", path.display());
         }

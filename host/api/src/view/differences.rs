@@ -217,10 +217,17 @@ impl Config {
         let texts = builtin_docs::of_any_version(name, &policy.component);
 
         let mut config = Self { values: Map::new(), docs, texts };
+        let mut table: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
         for key in config.docs.iter().flat_map(|docs| docs.keys) {
-            config.values.insert(key.key.into(), key.default_at(interval_ms));
+            let default = key.default_at(interval_ms);
+            // A written table replaces the whole default one.
+            if default.as_object().is_some_and(|entries| !entries.is_empty()) {
+                table.entry(key.key).or_insert(default);
+            } else {
+                config.values.insert(key.key.into(), default);
+            }
         }
-        config.add("", serde_json::from_str(policy.config).unwrap_or_default());
+        config.add("", table);
         config
     }
 

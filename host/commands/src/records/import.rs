@@ -33,7 +33,7 @@ const HINT: &str = "use the output of `pingward record watch --after 0 --once --
 
 /// Store the records of a backup or an export on a validator or follower
 ///
-/// FILE is a file of `pingward cluster backup`; one from a folder of backups needs the folder `records` beside it. A cluster
+/// FILE is a backup of the cluster; one from a folder of backups needs the folder `records` beside it. A cluster
 /// that was restored from that backup needs no --keys.
 ///
 /// FILE can also be the output of `pingward record watch --output json` from any node, also from before a restore. The node checks

@@ -49,6 +49,7 @@ async fn a_record_that_a_restore_overtakes_is_not_called_forged() {
 
     let problem = refused.unwrap_err();
     assert_eq!(problem.code, Code::WrongCluster);
-    assert!(format!("{problem:?}").contains("it may be sealed: see GET /v1/records/"), "{problem:?}");
+    let hint = problem.hint.as_ref().unwrap().for_rest();
+    assert!(hint.contains("it may be sealed: see GET /v1/records/"), "{hint}");
     stop_all(cluster, validators, Vec::new()).await;
 }
