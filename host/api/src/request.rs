@@ -47,7 +47,7 @@ pub struct BanBody {
     /// Public key of the member, 64 hex digits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// Public keys of several members, at most 10,000. All are banned, or none. This needs feature level 11.
+    /// Public keys of several members, at most 10,000. All are banned, or none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Vec<String>>,
     /// Length of the ban in rounds, from the last settled one.
@@ -462,7 +462,7 @@ pub struct RetryBody {
     /// Number of one batch. Give either this or `all`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<u64>,
-    /// Retry every unsealed batch. Needs feature level 8.
+    /// Retry every unsealed batch.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all: bool,
     /// Reason for the change log, at most 200 characters.

@@ -40,7 +40,7 @@ pub struct PageBody {
     /// The key of the label by which the page groups nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group_by: Option<String>,
-    /// The URL of the project's site. It needs feature level 8.
+    /// The URL of the project's site.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
     /// The reason for the change log.

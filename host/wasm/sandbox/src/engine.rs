@@ -78,7 +78,7 @@ pub struct EngineError {
 
 /// The engine's name and version. Settlements record them, because fuel is comparable only within one version.
 pub const fn engine_name() -> &'static str {
-    "wasmtime 48.0.12"
+    "wasmtime 52.0.1"
 }
 
 impl Engine {

@@ -86,7 +86,7 @@ impl Checker {
         );
         let package = resolve.push_str("guest.wit", &guest).unwrap();
         let world = resolve.select_world(&[package], Some("guest")).unwrap();
-        wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+        wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
         component(&module)
     }
 

@@ -59,7 +59,7 @@ impl Signer {
         let mut resolve = Resolve::default();
         let package = resolve.push_str("policy.wit", WIT).unwrap();
         let world = resolve.select_world(&[package], Some("signing-policy")).unwrap();
-        wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8).unwrap();
+        wit_component::embed_component_metadata(&mut module, &resolve, world, StringEncoding::UTF8, false).unwrap();
         component(&module)
     }
 
