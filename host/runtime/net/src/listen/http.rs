@@ -59,6 +59,17 @@ const KEEP_ALIVE: Duration = Duration::from_secs(20);
 const KEEP_ALIVE_ANSWER: Duration = Duration::from_secs(10);
 /// Flow-control window, bytes: how much the peer may send before this node has read it.
 const WINDOW_BYTES: u32 = 64 << 10;
+/// Window of an API client's whole connection, bytes. h2 charges each unread frame as at least 256 bytes, and closes the
+/// connection when that surcharge exceeds half of this window. It allows a call's window in frames of 52 bytes.
+const CLIENT_WINDOW_BYTES: u32 = 512 << 10;
+/// The same for a trusted proxy. It allows a call's window in frames of one byte, or those of all calls in frames of 72
+/// bytes. The windows of the calls still limit the unread data.
+const PROXY_WINDOW_BYTES: u32 = 512 * WINDOW_BYTES;
+/// h2 closes a connection on which too many calls were cancelled before this node has seen them, as happens while it
+/// pauses. Each connection may cancel all its calls, and at least this many.
+const MIN_CANCELLED_CALLS: u32 = 20;
+/// The same limit for a trusted proxy, which starts the calls of further clients in place of the cancelled ones.
+const PROXY_CANCELLED_CALLS: usize = 1_000;
 /// Size of the send buffer for each call, bytes.
 const SEND_BYTES: usize = 16 << 10;
 /// Maximum size of a call's headers, bytes. gRPC clients may send 8 KiB of metadata, to which HTTP/2 adds 32 bytes for
@@ -75,10 +86,26 @@ pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
         .keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE_ANSWER)
         .max_concurrent_streams(calls)
+        .max_pending_accept_reset_streams(calls.max(MIN_CANCELLED_CALLS) as usize)
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .max_send_buf_size(SEND_BYTES)
         .max_header_list_size(HEADER_BYTES);
+    builder
+}
+
+/// An HTTP/2 server for the API.
+fn http2_for_api(is_proxy: bool) -> http2::Builder<TokioExecutor> {
+    let mut builder = http2_bounded(CALLS);
+    // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
+    if is_proxy {
+        builder
+            .keep_alive_timeout(UNREAD_TIMEOUT)
+            .initial_connection_window_size(PROXY_WINDOW_BYTES)
+            .max_pending_accept_reset_streams(PROXY_CANCELLED_CALLS);
+    } else {
+        builder.keep_alive_timeout(LONGEST_STALL).initial_connection_window_size(CLIENT_WINDOW_BYTES);
+    }
     builder
 }
 
@@ -270,8 +297,7 @@ where
     I: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let gate = Arc::clone(&peer.gate);
-    // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
-    let ping_timeout = if peer.is_proxy() { UNREAD_TIMEOUT } else { LONGEST_STALL };
+    let server = http2_for_api(peer.is_proxy());
     let calls = OpenCalls::default();
     // A proxy's connection is never displaced, because it carries the calls of many clients.
     let must_close = if peer.is_proxy() { CancellationToken::new() } else { peer.must_close.clone() };
@@ -285,8 +311,7 @@ where
         serve_request(Some(peer.clone()), router, request, activity, Some(place)).map(Ok).boxed()
     });
 
-    let connection = http2_bounded(CALLS).keep_alive_timeout(ping_timeout).serve_connection(TokioIo::new(io), service);
-    let mut connection = pin!(connection);
+    let mut connection = pin!(server.serve_connection(TokioIo::new(io), service));
     match stop.run_until_cancelled(before_expiry(activity, &mut connection)).await {
         Some(Ok(Err(error))) => return tracing::trace!(%error, "an HTTP/2 connection ended"),
         Some(Ok(Ok(())) | Err(Expiry::Unread)) => return,

@@ -1,4 +1,4 @@
-//! Tests the time limits of the REST listener as they are shipped, on a paused clock and a simulated line.
+//! Tests the limits of the REST listener as they are shipped, on a paused clock and a simulated line.
 
 use axum::body::Bytes;
 use axum::extract::Path;
@@ -28,6 +28,7 @@ fn router() -> Router {
     Router::new()
         .route("/bytes/{count}", get(async |Path(count): Path<usize>| vec![b'x'; count]))
         .route("/pause", get(async move || Body::from_stream(pause())))
+        .route("/length", post(async |body: Bytes| body.len().to_string()))
         .route("/refuse", post(async || StatusCode::PAYLOAD_TOO_LARGE))
 }
 
@@ -39,7 +40,11 @@ fn connect(bytes_per_s: usize, proxies: TrustedProxies) -> (DuplexStream, JoinHa
     let (from_client, to_client) = tokio::io::split(line_end);
     tokio::spawn(carry(from_node, to_client, bytes_per_s));
     tokio::spawn(carry(from_client, to_node, bytes_per_s));
+    (client_end, serve(node_end, proxies))
+}
 
+/// Serves the node's end of a connection. The task returns after how many seconds the node has closed it.
+fn serve(node_end: DuplexStream, proxies: TrustedProxies) -> JoinHandle<u64> {
     let gate = HttpGate::new(proxies, HttpLimits::REST, Counter::default());
     let peer = Peer {
         address: ([192, 0, 2, 1], 1).into(),
@@ -51,7 +56,11 @@ fn connect(bytes_per_s: usize, proxies: TrustedProxies) -> (DuplexStream, JoinHa
     let routes = ConnectionRoutes { rest: router(), grpc: Router::new() };
     let serving = serve_stream(activity.clone().meter(node_end), peer, routes, activity, CancellationToken::new());
     let opened = Instant::now();
-    (client_end, tokio::spawn(serving.map(move |()| opened.elapsed().as_secs())))
+    tokio::spawn(serving.map(move |()| opened.elapsed().as_secs()))
+}
+
+fn peer_as_proxy() -> TrustedProxies {
+    TrustedProxies::from(vec!["192.0.2.1/32".parse().unwrap()])
 }
 
 async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin, bytes_per_s: usize) {
@@ -139,8 +148,7 @@ async fn a_client_that_does_not_read_is_disconnected_within_three_minutes() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unread_answer_does_not_close_the_connection_that_a_proxy_shares() {
-    let proxies = TrustedProxies::from(vec!["192.0.2.1/32".parse().unwrap()]);
-    let (mut proxy, _) = Client::behind(proxies, Version::HTTP_2, FAST).await;
+    let (mut proxy, _) = Client::behind(peer_as_proxy(), Version::HTTP_2, FAST).await;
     let _unread = proxy.open("/bytes/8000000").await.unwrap();
     assert_eq!(proxy.read("/pause").await, Some(3));
 }
@@ -199,4 +207,87 @@ async fn a_connection_has_a_hundred_calls_at_once() {
 
     assert_eq!(futures_util::future::join_all(calls).await, [Some(3); 100]);
     assert!(began.elapsed() < 2_000 * SECOND, "a call has waited for another one");
+}
+
+// The kinds of HTTP/2 frames, and their flags.
+const DATA: u8 = 0;
+const HEAD: u8 = 1;
+const RESET: u8 = 3;
+const SETTINGS: u8 = 4;
+const GOAWAY: u8 = 7;
+const END_STREAM: u8 = 1;
+const END_HEADERS: u8 = 4;
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+    [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Starts `POST http://a/length`.
+fn upload_head(stream: u32) -> Vec<u8> {
+    frame(HEAD, END_HEADERS, stream, b"\x83\x86\x04\x07/length\x01\x01a")
+}
+
+fn upload(stream: u32, bytes: usize, piece_bytes: usize) -> Vec<u8> {
+    let mut frames = upload_head(stream);
+    for piece in vec![b'x'; bytes].chunks(piece_bytes) {
+        frames.extend(frame(DATA, 0, stream, piece));
+    }
+    frames.extend(frame(DATA, END_STREAM, stream, &[]));
+    frames
+}
+
+/// A node finds all these frames at once, as after a pause. Returns the first answer, or why the node has ended the
+/// connection.
+async fn first_answer(proxies: TrustedProxies, frames: &[u8]) -> Result<String, String> {
+    let (node_end, mut client) = duplex(1 << 20);
+    client.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+    client.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+    client.write_all(frames).await.unwrap();
+    let _closed = serve(node_end, proxies);
+
+    loop {
+        let mut head = [0; 9];
+        client.read_exact(&mut head).await.unwrap();
+        let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
+        client.read_exact(&mut payload).await.unwrap();
+        match head[3] {
+            DATA => return Ok(String::from_utf8(payload).unwrap()),
+            GOAWAY => return Err(String::from_utf8(payload.split_off(8)).unwrap()),
+            _ => {}
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelled_calls_close_a_connection_only_beyond_its_limit() {
+    let cancel = u32::from(h2::Reason::CANCEL).to_be_bytes();
+    for (proxies, count, expected) in [
+        (TrustedProxies::default(), 100, Ok("3")),
+        (TrustedProxies::default(), 101, Err("too_many_resets")),
+        (peer_as_proxy(), 1_000, Ok("3")),
+        (peer_as_proxy(), 1_001, Err("too_many_resets")),
+    ] {
+        let mut frames = Vec::new();
+        for stream in (0..count).map(|number| 2 * number + 1) {
+            frames.extend(upload_head(stream));
+            frames.extend(frame(RESET, 0, stream, &cancel));
+        }
+        frames.extend(upload(2 * count + 1, 3, 3));
+
+        let answer = first_answer(proxies, &frames).await;
+        assert_eq!(answer.as_deref().map_err(String::as_str), expected, "{count} calls");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_in_small_pieces_closes_no_connection_of_a_proxy() {
+    for (proxies, piece_bytes, expected) in [
+        (TrustedProxies::default(), 52, Ok("65535")),
+        (TrustedProxies::default(), 1, Err("too_many_data_frames")),
+        (peer_as_proxy(), 1, Ok("65535")),
+    ] {
+        let answer = first_answer(proxies, &upload(1, 65_535, piece_bytes)).await;
+        assert_eq!(answer.as_deref().map_err(String::as_str), expected, "pieces of {piece_bytes} bytes");
+    }
 }
