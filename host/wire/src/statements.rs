@@ -45,7 +45,7 @@ pub struct AuditReport {
 
 /// Writes a row of history.
 pub fn write_row((index, row): (LogIndex, Vec<u8>)) -> pb::StoredRow {
-    pb::StoredRow { index: index.0, row: row.into() }
+    pb::StoredRow { index: index.0, row: row.into(), is_outline: false }
 }
 
 /// Reads a row of history. The store checks its contents.

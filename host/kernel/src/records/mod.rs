@@ -46,6 +46,7 @@ pub mod filter;
 pub mod incarnation_end;
 mod lost_batches;
 pub mod order;
+pub mod outline;
 pub mod past;
 pub mod record;
 pub mod record_set;

@@ -7,6 +7,7 @@ mod disagreement;
 mod incarnation_ends;
 mod lost_batches;
 mod order;
+mod outline;
 mod past;
 mod seal;
 mod tenures;

@@ -227,6 +227,7 @@ impl Startup<'_> {
             cluster: self.cluster.clone(),
             view: self.view.subscribe(),
             engine,
+            records: Arc::downgrade(self.sync.stores().current()),
             folder: self.folder.map(Path::to_path_buf),
             progress,
             accepted: RoundId(self.base.config.accept_until_round),

@@ -2,11 +2,12 @@
 //!
 //! This task is independent of the signing of records. Whatever stops it, records are still signed.
 
+mod own_records;
 mod work;
 
 use std::convert::Infallible;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use api::view::Alert;
@@ -16,6 +17,7 @@ use local::retry::RetryDelay;
 use net::dial::Dialer;
 use parking_lot::Mutex;
 use policy::Engine;
+use store::Records;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -59,6 +61,8 @@ pub struct StatementSigner {
     pub view: watch::Receiver<ValidatorView>,
     /// Runs the policies.
     pub engine: Engine,
+    /// The leader need not send these again.
+    pub records: Weak<Records>,
     /// Where the checkpoint and a refusal are stored; `None` = only in memory.
     pub folder: Option<PathBuf>,
     pub progress: watch::Sender<Progress>,

@@ -2,11 +2,16 @@
 //!
 //! All validators that are up to date ask for the same pages at about the same time. Settled history never changes, so
 //! they share the latest ones, and the leader reads each page once.
+//!
+//! Validators have stored the records of a page for signing. So they usually get an [`OrderOutline`] in place of each
+//! command that orders records.
 
 use std::collections::VecDeque;
 
-use kernel::{LogIndex, RoundId};
-use store::{Store, StoreError};
+use kernel::base::cbor::Codec as _;
+use kernel::records::outline::OrderOutline;
+use kernel::{Command, LogIndex, RoundId};
+use store::{Store, StoreError, unpack_command};
 use wire::pb;
 use wire::statements::write_row;
 
@@ -19,11 +24,12 @@ const KEPT_PAGES: usize = 16;
 /// Most bytes in all kept pages.
 const KEPT_BYTES: usize = 16 << 20;
 
-/// The point of history that a validator has reached.
+/// The point of history that a validator has reached, and the form in which it wants the next page.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Position {
     pub(super) applied: LogIndex,
     pub(super) settled: RoundId,
+    pub(super) takes_outlines: bool,
 }
 
 /// Clones share the bytes of the rows.
@@ -40,7 +46,10 @@ impl RecentPages {
             return Ok(page.clone());
         }
 
-        let page = read_page(store, position)?;
+        let mut page = read_page(store, position)?;
+        if position.takes_outlines {
+            page.iter_mut().flat_map(|round| &mut round.commands).try_for_each(replace_with_outline)?;
+        }
         self.keep(position, &page);
         Ok(page)
     }
@@ -75,23 +84,36 @@ fn read_page(store: &Store, mut position: Position) -> Result<Page, StoreError> 
         && let Some(round) = store.packed_round(position.applied, position.settled.next(), PAGE_BYTES)?
         && let Some(settlement) = round.settlement
     {
-        position = Position { applied: settlement.0, settled: position.settled.next() };
+        position = Position { applied: settlement.0, settled: position.settled.next(), ..position };
         let commands = round.commands.into_iter().map(write_row).collect();
         page.push(pb::AuditRound { settlement: Some(write_row(settlement)), commands, complete: round.is_complete });
     }
     Ok(page)
 }
 
+/// A row stays if it is smaller than its outline, so that no page exceeds its limit.
+fn replace_with_outline(stored: &mut pb::StoredRow) -> Result<(), StoreError> {
+    let Command::Order(order) = unpack_command(&(LogIndex(stored.index), &stored.row))? else { return Ok(()) };
+    let outline = OrderOutline::of(*order).to_cbor();
+    if outline.len() < stored.row.len() {
+        stored.row = outline.into();
+        stored.is_outline = true;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
-    use kernel::Settings;
+    use kernel::records::order::{Order, SubmittedRecord};
+    use kernel::records::record::Record;
+    use kernel::{Digest, NodeId, Settings};
     use store::Disk;
 
     use super::*;
     use crate::test_cluster::TestCluster;
 
     fn position(applied: usize) -> Position {
-        Position { applied: LogIndex(applied as u64), settled: RoundId(1) }
+        Position { applied: LogIndex(applied as u64), settled: RoundId(1), takes_outlines: false }
     }
 
     fn page(bytes: usize) -> Page {
@@ -120,8 +142,8 @@ mod tests {
         store_log(&mut cluster, &store);
 
         let mut recent = RecentPages::default();
-        let start = Position { applied: LogIndex(0), settled: RoundId(0) };
-        let end = Position { applied: cluster.state.meta.applied, settled: cluster.state.meta.settled };
+        let start = Position { applied: LogIndex(0), settled: RoundId(0), takes_outlines: true };
+        let end = Position { applied: cluster.state.meta.applied, settled: cluster.state.meta.settled, ..start };
         let first = recent.after(start, &store).unwrap();
         assert_eq!(recent.after(end, &store).unwrap(), []);
 
@@ -130,6 +152,45 @@ mod tests {
         let shared = recent.after(start, &store).unwrap();
         assert_eq!(shared[0].commands[0].row.as_ptr(), first[0].commands[0].row.as_ptr());
         assert_eq!([shared, recent.after(end, &store).unwrap()].concat(), read_page(&store, start).unwrap());
+    }
+
+    /// 32 KiB that do not deflate.
+    fn large_record(number: u8) -> Record {
+        let payload = (0..1_024_u16).flat_map(|at| Digest::of_parts(&[&[number], &at.to_be_bytes()]).0);
+        Record::new(NodeId([1; 32]), payload.collect(), None)
+    }
+
+    fn order(records: &[Record]) -> Order {
+        let records =
+            records.iter().map(|record| SubmittedRecord { record: record.clone(), forward: 0, expires_ms: 1 });
+        Order { records: records.collect(), ..Order::default() }
+    }
+
+    #[test]
+    fn only_a_validator_that_takes_no_outlines_gets_the_records_again() {
+        let store = Store::open(&Disk::memory(), u64::MAX).unwrap();
+        let mut cluster = TestCluster::new(Settings::default(), 3);
+        let meta = &cluster.state.meta;
+        let start = Position { applied: meta.applied, settled: meta.settled, takes_outlines: true };
+
+        let records = [1, 2, 3].map(large_record);
+        let repeated = order(&vec![Record::new(NodeId([1; 32]), vec![0; 10], None); 200]);
+        for order in [order(&records), repeated] {
+            cluster.apply(Command::Order(Box::new(order)));
+        }
+        cluster.settle(0);
+        store_log(&mut cluster, &store);
+
+        let mut recent = RecentPages::default();
+        let outlined = recent.after(start, &store).unwrap();
+        let whole = recent.after(Position { takes_outlines: false, ..start }, &store).unwrap();
+        assert_eq!(whole, read_page(&store, start).unwrap());
+        assert!(size(&whole) - size(&outlined) > 3 * (32 << 10));
+
+        let first = &outlined[0].commands[0];
+        assert!(first.is_outline && first.row.len() < 200, "{} bytes", first.row.len());
+        assert_eq!(OrderOutline::from_cbor(&first.row).unwrap().fill(&records), Some(order(&records)));
+        assert_eq!(outlined[0].commands[1], whole[0].commands[1], "this row is smaller than its outline");
     }
 
     #[test]

@@ -193,6 +193,7 @@ impl StatementsService {
         self.validator(&request).await?;
         let applied = LogIndex(request.get_ref().applied);
         let settled = RoundId(request.get_ref().settled);
+        let position = Position { applied, settled, takes_outlines: request.get_ref().takes_outlines };
         if self.state(State::statement_rounds).await?.is_none() {
             return Err(Status::out_of_range("the cluster makes no statements"));
         }
@@ -202,7 +203,7 @@ impl StatementsService {
         }
 
         let pages = Arc::clone(&self.pages);
-        let rounds = self.history(move |store| pages.lock().after(Position { applied, settled }, store)).await?;
+        let rounds = self.history(move |store| pages.lock().after(position, store)).await?;
         if rounds.is_empty() {
             return Err(Status::out_of_range(format!("history no longer has round {}", settled.next())));
         }

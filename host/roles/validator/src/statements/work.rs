@@ -9,7 +9,7 @@ use compiler::replay::ReplayPolicies;
 use kernel::base::envelope::STATEMENT_TYPE;
 use kernel::base::plain;
 use kernel::replay::audit::{Checkpoint, Cosigner, Refusal, RefusalState, Stop};
-use kernel::{ClusterId, Digest, RoundId};
+use kernel::{ClusterId, Digest, LogIndex, RoundId};
 use local::files;
 use net::keys::NodeKey;
 use policy::Engine;
@@ -19,6 +19,7 @@ use tonic::{Code, Status};
 use wire::pb;
 use wire::statements::{AuditReport, AuditStart, read_row};
 
+use super::own_records::OwnRecords;
 use super::{Progress, StatementSigner};
 
 const CHECKPOINT_FILE: &str = "statements.checkpoint";
@@ -37,6 +38,12 @@ pub(super) enum Interruption {
     EarlierRefusal,
 }
 
+impl Interruption {
+    pub(super) fn undecodable(cause: &str) -> Self {
+        Self::Local(format!("cannot decode the supers' history ({cause}); do they run a newer release?"))
+    }
+}
+
 impl From<Stop> for Interruption {
     fn from(stop: Stop) -> Self {
         Self::Stopped(stop)
@@ -46,7 +53,7 @@ impl From<Stop> for Interruption {
 impl From<StoreError> for Interruption {
     fn from(error: StoreError) -> Self {
         let cause = if let StoreError::Damaged { what, .. } = &error { what.clone() } else { error.to_string() };
-        Self::Local(format!("cannot decode the supers' history ({cause}); do they run a newer release?"))
+        Self::undecodable(&cause)
     }
 }
 
@@ -54,6 +61,9 @@ pub(super) struct Work {
     key: NodeKey,
     cluster: ClusterId,
     engine: Engine,
+    records: OwnRecords,
+    /// Whether the last page ended early, at an outline with a record that this validator lacks.
+    lacks_record: bool,
     folder: Option<PathBuf>,
     accepted: RoundId,
     /// The checkpoint that is stored.
@@ -68,11 +78,13 @@ pub(super) struct Work {
 
 impl Work {
     pub(super) fn new(signer: StatementSigner) -> Self {
-        let StatementSigner { dialer, cluster, engine, folder, accepted, progress, .. } = signer;
+        let StatementSigner { dialer, cluster, engine, records, folder, accepted, progress, .. } = signer;
         Self {
             key: dialer.key,
             cluster,
             engine,
+            records: OwnRecords(records),
+            lacks_record: false,
             folder,
             accepted,
             checkpoint: None,
@@ -90,7 +102,8 @@ impl Work {
 
     pub(super) fn position(&self) -> Option<pb::AuditRoundsRequest> {
         let meta = &self.running.as_ref()?.0.state().meta;
-        Some(pb::AuditRoundsRequest { applied: meta.applied.0, settled: meta.settled.0 })
+        let takes_outlines = !self.lacks_record;
+        Some(pb::AuditRoundsRequest { applied: meta.applied.0, settled: meta.settled.0, takes_outlines })
     }
 
     /// Reads the files, unless that was done. Returns the log index of the checkpoint; 0 = none.
@@ -170,10 +183,7 @@ impl Work {
         let Some(mut running) = self.running.take() else { return Ok(None) };
         let (cosigner, policies) = &mut *running;
 
-        let applied = page.rounds.into_iter().try_for_each(|round| {
-            apply_round(cosigner, policies, round)?;
-            self.note_progress(cosigner)
-        });
+        let applied = self.apply_page(cosigner, policies, page);
         self.sign(cosigner)?;
 
         let missing = match (applied, policies.take_missing()) {
@@ -183,6 +193,35 @@ impl Work {
         };
         self.running = Some(running);
         Ok(missing)
+    }
+
+    fn apply_page(
+        &mut self,
+        cosigner: &mut Cosigner,
+        policies: &mut ReplayPolicies,
+        page: pb::AuditRounds,
+    ) -> Result<(), Interruption> {
+        self.lacks_record = false;
+        for round in page.rounds {
+            let row = read_row(round.settlement.unwrap_or_default());
+            let settlement = unpack_command(&row)?;
+            cosigner.announce(row.0, &settlement)?;
+
+            for row in round.commands {
+                let index = LogIndex(row.index);
+                let Some(command) = self.records.command(row, cosigner.state().meta.records.batch + 1)? else {
+                    self.lacks_record = true;
+                    return Ok(());
+                };
+                cosigner.apply(index, &command, policies)?;
+            }
+
+            if round.complete {
+                cosigner.apply(row.0, &settlement, policies)?;
+            }
+            self.note_progress(cosigner)?;
+        }
+        Ok(())
     }
 
     fn note_progress(&mut self, cosigner: &Cosigner) -> Result<(), Interruption> {
@@ -296,22 +335,4 @@ impl Work {
 
 fn cannot_write(name: &str, error: &io::Error) -> Interruption {
     Interruption::Local(format!("cannot write {name}: {error}"))
-}
-
-fn apply_round(
-    cosigner: &mut Cosigner,
-    policies: &mut ReplayPolicies,
-    round: pb::AuditRound,
-) -> Result<(), Interruption> {
-    let row = read_row(round.settlement.unwrap_or_default());
-    let settlement = unpack_command(&row)?;
-    cosigner.announce(row.0, &settlement)?;
-
-    for row in round.commands.into_iter().map(read_row) {
-        cosigner.apply(row.0, &unpack_command(&row)?, policies)?;
-    }
-    if round.complete {
-        cosigner.apply(row.0, &settlement, policies)?;
-    }
-    Ok(())
 }
