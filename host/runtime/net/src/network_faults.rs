@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use kernel::NodeId;
@@ -26,6 +27,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct NetworkFaults {
     faults: Option<Arc<watch::Sender<Faults>>>,
+    carried: Arc<AtomicUsize>,
 }
 
 /// The current faults.
@@ -57,7 +59,13 @@ impl Faults {
 impl NetworkFaults {
     /// A network that can have faults.
     pub fn enabled() -> Self {
-        Self { faults: Some(Arc::default()) }
+        Self { faults: Some(Arc::default()), carried: Arc::default() }
+    }
+
+    /// The bytes that have entered the simulated network, in both directions.
+    #[cfg(feature = "testing")]
+    pub fn carried_bytes(&self) -> usize {
+        self.carried.load(Ordering::Relaxed)
     }
 
     /// Delays everything that a node sends or receives; zero removes the delay.
@@ -101,8 +109,8 @@ impl NetworkFaults {
         let (from_socket, to_socket) = tokio::io::split(socket);
 
         let direction = |faults: &Arc<watch::Sender<Faults>>| Direction { faults: faults.subscribe(), a: from, b: to };
-        relay(from_node, to_socket, direction(faults), false);
-        relay(from_socket, to_node, direction(faults), true);
+        relay(from_node, to_socket, direction(faults), Arc::clone(&self.carried), false);
+        relay(from_socket, to_node, direction(faults), Arc::clone(&self.carried), true);
         Box::new(ours)
     }
 }
@@ -117,8 +125,13 @@ struct Direction {
 /// Copies bytes until either side is closed. If `delays_close` is set, a cut also delays the end of the connection. The
 /// flag must not be set for data from the node that opened the connection: if that node closes it, its port would stay
 /// in use during the cut.
-fn relay<R, W>(mut from: ReadHalf<R>, mut to: WriteHalf<W>, mut direction: Direction, delays_close: bool)
-where
+fn relay<R, W>(
+    mut from: ReadHalf<R>,
+    mut to: WriteHalf<W>,
+    mut direction: Direction,
+    carried: Arc<AtomicUsize>,
+    delays_close: bool,
+) where
     R: AsyncRead + Send + 'static,
     W: AsyncWrite + Send + 'static,
 {
@@ -136,6 +149,7 @@ where
             read = from.read(&mut buffer) => read,
             () = sender.closed() => Err(io::ErrorKind::BrokenPipe.into()),
         } {
+            carried.fetch_add(count, Ordering::Relaxed);
             let due = Instant::now() + faults.borrow().lag(a, b);
             let chunk = buffer.get(..count).unwrap_or_default().to_vec();
             if sender.send((due, chunk)).await.is_err() {

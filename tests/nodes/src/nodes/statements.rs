@@ -6,6 +6,8 @@ use kernel::points::address::PayoutAddress;
 use kernel::points::payout::PayoutRow;
 use kernel::policies::calls::DecisionInputs;
 use kernel::policies::interface::Policy;
+use kernel::records::order::{Order, SubmittedRecord};
+use kernel::records::record::Record;
 use kernel::records::validators::Validator;
 use kernel::round::{OpenRound, merge};
 use kernel::{Answer, Entry, FeatureLevel, LogIndex, Operation, RowWrite, SettingChange};
@@ -16,6 +18,7 @@ use supernode::SuperPart;
 
 use super::*;
 use crate::kit::cluster::operate;
+use crate::kit::records::{submit, wait_until_stored};
 use node::audit::{AuditError, AuditResult};
 
 /// A cluster with a statement in every round, and a follower that has earned points.
@@ -31,11 +34,20 @@ pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {
 
 /// Starts a validator whose data folder outlives it, and adds it to the set.
 pub(super) async fn start_validator(cluster: &TestCluster, number: u8, accept_until_round: u64) -> Node {
+    start_validator_with(cluster, number, accept_until_round, StartOptions::default()).await
+}
+
+async fn start_validator_with(
+    cluster: &TestCluster,
+    number: u8,
+    accept_until_round: u64,
+    options: StartOptions,
+) -> Node {
     let name = format!("validator-{number}");
     let config = Config::in_memory(Role::Validator, &name, &cluster.folder(&name));
     let config = Config { supers: cluster.addresses(), storage: Storage::Disk, accept_until_round, ..config };
     let key = Some(NodeKey::from_seed(&[200 + number; 32]));
-    let started = node::start(config, StartOptions { key, ..StartOptions::default() }).await.unwrap();
+    let started = node::start(config, StartOptions { key, ..options }).await.unwrap();
 
     let node = started.context().node;
     let address = started.grpc_address().unwrap().to_string();
@@ -185,6 +197,52 @@ async fn statements_continue_with_a_new_leader_and_a_late_validator() {
     let start = client.start(wire::pb::AuditStartRequest::default()).await.unwrap_err();
     let rounds = client.rounds(wire::pb::AuditRoundsRequest::default()).await.unwrap_err();
     assert_eq!([start.code(), rounds.code()], [tonic::Code::PermissionDenied; 2]);
+
+    end(nodes).await;
+    cluster.stop().await;
+}
+
+/// 64,000 hex digits, which deflate to a little more than half.
+fn large_body(number: usize) -> String {
+    let digests = (0..1_000).map(|at| Digest::of(format!("{number} {at}").as_bytes()).to_string());
+    digests.map(|digest| digest.replace("sha256:", "")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_validator_gets_each_record_once_and_a_missing_one_from_the_leader() {
+    let (cluster, mut nodes) = start_cluster(1).await;
+    let leader = cluster.supers()[0];
+    let network = NetworkFaults::enabled();
+    let options = StartOptions { network_faults: network.clone(), ..StartOptions::default() };
+    let validator = start_validator_with(&cluster, 1, 0, options).await;
+
+    // After these, the validator has all policies.
+    wait_until_stored(&validator, submit(&nodes[0], "first").await.0).await;
+    next_statement(leader).await;
+
+    let bodies = Vec::from_iter((0..32).map(large_body));
+    let body_bytes: usize = bodies.iter().map(String::len).sum();
+    let before = network.carried_bytes();
+    for body in &bodies {
+        wait_until_stored(&validator, submit(&nodes[0], body).await.0).await;
+    }
+    next_statement(leader).await;
+    let carried = network.carried_bytes() - before;
+    assert!((body_bytes..body_bytes * 13 / 10).contains(&carried), "{carried} bytes for {body_bytes} in records");
+
+    // An expired record is in the log, but no validator is asked to sign it.
+    let record = Record::new(NodeId([1; 32]), format!("{{}}\n{}", large_body(32)).into_bytes(), None);
+    let expired = Order { records: vec![SubmittedRecord { record, forward: 0, expires_ms: 1 }], ..Order::default() };
+    let before = network.carried_bytes();
+    propose(&group(leader), Command::Order(Box::new(expired))).await.unwrap();
+    next_statement(leader).await;
+    assert!(network.carried_bytes() - before > 32_000);
+
+    // After losing its disk, the validator replays history, and no other validator has the records.
+    validator.stop().await.unwrap();
+    let options = StartOptions { records: Some(Disk::memory()), ..StartOptions::default() };
+    nodes.push(start_validator_with(&cluster, 1, 0, options).await);
+    next_statement(leader).await;
 
     end(nodes).await;
     cluster.stop().await;

@@ -46,3 +46,48 @@ impl OwnRecords {
         Ok(sealed.records.iter().filter_map(SealedRecord::whole).cloned().collect())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use kernel::records::order::{BatchContents, Order, SubmittedRecord};
+    use kernel::{Digest, Genesis, NodeId};
+    use store::Disk;
+
+    use super::*;
+
+    fn order(bodies: &[&str]) -> Order {
+        let records = bodies.iter().map(|body| Record::new(NodeId([1; 32]), body.as_bytes().to_vec(), None));
+        let records = records.map(|record| SubmittedRecord { record, forward: 0, expires_ms: 1 });
+        Order { records: records.collect(), ..Order::default() }
+    }
+
+    fn fill(own: &OwnRecords, bodies: &[&str], next_batch: u64) -> Option<Command> {
+        let row = pb::StoredRow { index: 1, row: OrderOutline::of(order(bodies)).to_cbor().into(), is_outline: true };
+        let Ok(command) = own.command(row, next_batch) else { panic!("the outline cannot be decoded") };
+        command
+    }
+
+    #[test]
+    fn an_unsealed_batch_fills_only_its_own_outline() {
+        let store = Arc::new(Records::open(&Disk::memory(), Genesis([1; 16])).unwrap());
+        let contents = BatchContents { records: order(&["a", "b"]).records, ..BatchContents::default() };
+        store.persist_pending(7, 0, Digest([2; 32]), &contents).unwrap();
+        let own = OwnRecords(Arc::downgrade(&store));
+
+        assert_eq!(fill(&own, &["a", "b"], 7), Some(Command::Order(Box::new(order(&["a", "b"])))));
+        assert_eq!(fill(&own, &["a", "c"], 7), None);
+        assert_eq!(fill(&own, &["a", "b"], 8), None);
+
+        drop(store);
+        assert_eq!(fill(&own, &["a", "b"], 7), None);
+    }
+
+    #[test]
+    fn an_invalid_outline_is_a_problem() {
+        let row = pb::StoredRow { index: 1, row: vec![0xff].into(), is_outline: true };
+        let result = OwnRecords(Weak::new()).command(row, 1);
+        assert!(matches!(result, Err(Interruption::Local(why)) if why.starts_with("cannot decode")));
+    }
+}
