@@ -95,7 +95,7 @@ impl Unreadable {
     const fn text(self) -> &'static str {
         match self {
             Self::Number => {
-                "the output is not sent, because it is not a whole number from 0 on; print a reading as {\"NAME\":NUMBER}"
+                "the output is not sent, because it is not a whole number of 0 or more; print a reading as {\"NAME\":NUMBER}"
             }
             Self::Object => {
                 "the output is not sent, because it is not one valid JSON object of at most 4,096 bytes; print other text to standard error"
@@ -171,7 +171,7 @@ mod tests {
     fn output_that_looks_like_a_reading_and_is_lost_gets_its_reason() {
         for (text, why) in [
             ("21.4", "not a whole number"),
-            ("-3", "not a whole number"),
+            ("-3", "not a whole number of 0 or more"),
             ("21,4 °C", "not a whole number"),
             ("temp=21.4'C", "not a whole number"),
             ("reading the sensor\n21", "not a whole number"),
