@@ -56,7 +56,7 @@ pub enum DialError {
         source: io::Error,
     },
     /// No process answers at the address, or the TLS handshake failed.
-    #[error("{address} cannot be reached; is that node running at this address, and does no firewall block the way?")]
+    #[error("{address} cannot be reached (check that the node runs at this address, and that no firewall blocks it)")]
     Connect {
         /// The super's `host:port`.
         address: String,
@@ -95,7 +95,7 @@ pub enum DialError {
         address: String,
     },
     /// The peer does not speak gRPC.
-    #[error("{address} does not speak gRPC; is that its listen.grpc?")]
+    #[error("{address} does not speak gRPC (check that this is its listen.grpc)")]
     Grpc {
         /// The super's `host:port`.
         address: String,
