@@ -55,11 +55,14 @@ fn only_https_uses_the_proxy_unless_no_proxy_names_the_host() {
     let others =
         [("HTTP_PROXY", proxy.as_str()), ("ALL_PROXY", proxy.as_str()), ("SSL_CERT_FILE", file.to_str().unwrap())];
 
+    let with_port = format!("localhost:{}", secure.port());
+
     for command in [["status", "--json", "--api"], ["notify", "test", "--webhook"]] {
         for (url, variable, no_proxy, uses_proxy) in [
             (&https, "HTTPS_PROXY", "", true),
             (&https, "https_proxy", "other.example", true),
             (&https, "HTTPS_PROXY", "other.example,localhost", false),
+            (&https, "HTTPS_PROXY", with_port.as_str(), true),
             (&https, "http_proxy", "", false),
             (&http, "HTTPS_PROXY", "", false),
         ] {
