@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::options::values::{optional_reason, time_ms};
-use crate::text::time;
+use crate::text::{sentences, time};
 
 /// Lift the tenure of a set from before a restore, or move its end
 ///
@@ -49,8 +49,11 @@ impl ReopenSet {
         let end_ms = new_end_ms(&set, self.until)?;
 
         self.confirm.preview(self.connection.output, &sets_text(&[set]))?;
-        if let Some(question) = question(&set, end_ms) {
-            self.confirm.ask(&question)?;
+        let effects = effects(&set, end_ms);
+        if !effects.is_empty() {
+            // The effects are not part of the question, because --yes skips that.
+            self.confirm.preview(self.connection.output, &sentences(&format!("warning: {}", effects.join(" "))))?;
+            self.confirm.ask(&format!("Reopen the set {}?", set.name))?;
         }
 
         let body = ReopenSetBody { set: set.name.to_string(), until_ms: self.until, reason: self.reason };
@@ -82,8 +85,8 @@ fn new_end_ms(set: &KnownSet<'_>, until_ms: Option<u64>) -> Result<u64, Failure>
     })
 }
 
-/// `None` if nothing would change.
-fn question(set: &KnownSet<'_>, end_ms: u64) -> Option<String> {
+/// A sentence for each change.
+fn effects(set: &KnownSet<'_>, end_ms: u64) -> Vec<String> {
     let end = time(end_ms);
     let mut effects = Vec::new();
     if set.tenure.is_some_and(|tenure| tenure != Tenure::UNLIMITED) {
@@ -94,6 +97,5 @@ fn question(set: &KnownSet<'_>, end_ms: u64) -> Option<String> {
     } else if set.end_ms != Some(end_ms) {
         effects.push(format!("All proofs of its incarnation that are dated after {end} become invalid."));
     }
-
-    if effects.is_empty() { None } else { Some(format!("{} Reopen the set {}?", effects.join(" "), set.name)) }
+    effects
 }

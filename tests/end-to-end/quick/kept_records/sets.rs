@@ -189,6 +189,7 @@ fn after_a_restore_an_import_names_its_changes_and_an_admin_reopens_a_set() {
     assert!(verify(&site, &later, &[]).contains("which an admin has reopened"));
     assert!(get(&site.api, "/v1/changes").to_string().contains("reopened the set"));
 
-    site.run_ok(&words(&format!("validators reopen {genesis}:1 --until 2020-01-01T00:00Z --yes")));
+    let shortened = site.run_ok(&words(&format!("validators reopen {genesis}:1 --until 2020-01-01T00:00Z --yes")));
+    assert!(shortened.contains("warning: ") && shortened.contains("become invalid"), "{shortened}");
     assert!(refusal(&site, &real).contains("proves no time"));
 }
