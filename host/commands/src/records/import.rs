@@ -25,6 +25,7 @@ use super::saved::keys::read_signed_keys;
 use super::saved::ranges::sequences_text;
 use crate::client::{ApiClient, is_outcome_unknown};
 use crate::failure::Failure;
+use crate::files::is_standard;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::text::{note, pluralize};
@@ -68,7 +69,7 @@ pub struct Import {
 impl Import {
     pub(super) async fn run(self) -> Result<(), Failure> {
         match &self.file {
-            Some(file) => Box::pin(self.import_records(file)).await,
+            Some(file) => Box::pin(self.import_records(file)).await.map_err(explain_wrong_role),
             None => {
                 let keys = self.keys.as_ref().expect("clap requires FILE or --keys");
                 sets::vouch_for_keys(keys, self.confirm, &self.connection).await
@@ -77,6 +78,11 @@ impl Import {
     }
 
     async fn import_records(&self, path: &Path) -> Result<(), Failure> {
+        if path.is_dir() && !is_standard(path) {
+            let hint = "name an export, or one of its files `*.backup`; the newest has the highest number";
+            return Err(Failure::new("this is a folder, and not a backup", hint).at(path.display().to_string()));
+        }
+
         let api = self.connection.node_operator_api()?;
         let mut file = SavedFile::open(path, HINT)?;
         let keys_failure = match &self.keys {
@@ -107,6 +113,20 @@ impl Import {
         // A closed output must not hide that records are left out.
         let shown = self.connection.output.show(&to_json(&outcome.tally.totals()), summary);
         result.and(shown)
+    }
+}
+
+/// A super refuses the first request, so a list of the records that are left out would only hide the cause.
+fn explain_wrong_role(failure: Failure) -> Failure {
+    if !failure.has_code(Code::AskANode) {
+        return failure;
+    }
+    Failure {
+        message: "this node is a super, and supers store no records; nothing was imported".into(),
+        hint: Some(
+            "copy the file to a validator's machine, and run the command there with --config of that validator".into(),
+        ),
+        ..failure
     }
 }
 

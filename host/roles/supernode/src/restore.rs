@@ -89,6 +89,10 @@ pub struct Restored {
 /// # Errors
 /// When the file is not a backup, or not a complete one.
 pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
+    if file.is_dir() {
+        return Err(RestoreError::Folder { folder: file.into() });
+    }
+
     let backup_file = File::open(file).map_err(|source| RestoreError::Unreadable { file: file.into(), source })?;
     Backup::read(backup_file).map_err(|source| {
         if let StoreError::NotASnapshot { what } = source {

@@ -128,6 +128,8 @@ fn a_gap_is_loud_and_costs_no_older_backup() {
     fs::write(site.folder.join("lab.backup"), &piped).unwrap();
     let import = |file: &str| format!("record import ../super-1/{file}");
     assert_eq!(validator.run_ok(&words(&import("lab.backup"))), "imported 0 records; the node had 1 already\n");
+    assert!(run_err(&validator.folder, &words(&import("backups"))).1.contains("this is a folder"));
+    assert!(run_err(&site.folder, &words(&import("lab.backup"))).1.contains("this node is a super"));
 
     seal_record(&validator, "unreachable");
     process.kill();

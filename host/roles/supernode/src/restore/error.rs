@@ -20,6 +20,8 @@ pub enum RestoreError {
         /// The I/O error.
         source: io::Error,
     },
+    #[error("this is a folder, and not a backup")]
+    Folder { folder: PathBuf },
     /// The file is not a backup, or only a part of one.
     #[error("this is not a complete backup: {what}")]
     Incomplete {
@@ -126,6 +128,7 @@ impl RestoreError {
     pub fn file(&self) -> Option<&Path> {
         match self {
             Self::Unreadable { file, .. }
+            | Self::Folder { folder: file }
             | Self::Incomplete { file, .. }
             | Self::Occupied { file }
             | Self::Running { file }
@@ -147,6 +150,7 @@ impl RestoreError {
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             Self::Unreadable { .. } => "check the path and its permissions".into(),
+            Self::Folder { .. } => "name one of its files `*.backup`; the newest has the highest number".into(),
             Self::Incomplete { .. } => "copy it again, or use another backup".into(),
             Self::Role { .. } => "pass the config of a super with --config FILE".into(),
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),

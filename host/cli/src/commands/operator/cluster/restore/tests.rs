@@ -40,6 +40,7 @@ async fn a_failed_restore_gives_the_reason_and_creates_no_cluster() {
         (&backup, &follower, "the config is not for a super", true),
         (&backup, &memory, "the config has node.storage = \"memory\"", true),
         (&backup, &config, "this is not a complete backup", false),
+        (&dir.path().to_path_buf(), &config, "this is a folder", false),
         (&dir.path().join("none"), &config, "the backup cannot be read", false),
     ] {
         let failure = restore(file, config).await.unwrap_err();
