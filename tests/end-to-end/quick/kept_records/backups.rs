@@ -142,6 +142,8 @@ fn a_gap_is_loud_and_costs_no_older_backup() {
         assert!(code == 1 && error.contains(lacking) && error.contains("validator: "), "{error}");
         assert_eq!(numbers(&backups), left);
     }
+    let repeated = run(&site.folder, &words("cluster backup lab.backup --force"));
+    assert!(String::from_utf8_lossy(&repeated.stdout).contains("must not replace"), "{repeated:?}");
     assert_eq!(fs::read(site.folder.join("lab.backup")).unwrap(), piped);
     assert!(site.folder.join("lab.backup.incomplete").exists());
     assert_eq!(back_up(&site, "bare.backup --no-records")["records"]["lacking"], 2);

@@ -105,10 +105,15 @@ impl Backup {
 
         let bytes = writer.bytes();
         let has_gap = !records.gap.is_empty();
+        let mut remark = String::new();
         match destination.file() {
             Some(older) if has_gap && older.exists() && !may_replace(older, &records.gap) => {
                 file = older.with_added_extension("incomplete");
                 writer.commit_as(&file)?;
+                remark = format!(
+                    "the name ends in .incomplete, because this backup lacks records and must not replace {}\n",
+                    older.display()
+                );
             }
             Some(_) | None => writer.commit()?,
         }
@@ -128,7 +133,8 @@ impl Backup {
             "records": { "saved": records.saved.len(), "copied": records.copied, "lacking": due - records.saved.len() },
         });
         let end = backup.map(|_| format!(", up to log index {}", field(&applied))).unwrap_or_default();
-        let text = format!("wrote {location}: {bytes} bytes, cluster {cluster}{end}\n{}", records_text(&records, due));
+        let text =
+            format!("wrote {location}: {bytes} bytes, cluster {cluster}{end}\n{}{remark}", records_text(&records, due));
 
         // A closed output must not hide a gap.
         let shown = destination.report(self.connection.output, &summary, text);
