@@ -76,6 +76,8 @@ fn the_manual_brings_everything_back_after_the_loss_of_every_machine() {
         restored.contains("3 sealed records") && restored.contains(&format!("record import {backup}")),
         "{restored}"
     );
+    assert!(restored.contains("copy the backup"), "{restored}");
+    assert_eq!(restored.lines().nth_back(1), Some("next, start this super:"), "{restored}");
     let running = Process::start("super-1", &site.folder, &words(start));
     until("the restored super", || run(&site.folder, &["health"]).status.success().then_some(()));
 

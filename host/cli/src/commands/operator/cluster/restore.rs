@@ -145,13 +145,13 @@ impl Restore {
         });
         self.output.print(&summary, |_| {
             format!(
-                "restored {}, as it was after round {}, as the new cluster {}; start this super: {}\n{}{}",
+                "restored {}, as it was after round {}, as the new cluster {}\n{}{}\nnext, start this super:\n  {}\n",
                 restored.from,
                 restored.round.0,
                 restored.cluster,
-                start_command(&self.config),
                 contents_text(restored.backup, restored.contents),
-                records.as_ref().map(BackupRecords::text).unwrap_or_default()
+                records.as_ref().map(BackupRecords::text).unwrap_or_default(),
+                start_command(&self.config)
             )
         })
     }

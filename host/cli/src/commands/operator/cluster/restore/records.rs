@@ -48,7 +48,8 @@ impl BackupRecords {
             return String::new();
         }
         format!(
-            "the backup has {}; if the validators have lost theirs, run this on one of them after it has joined:\n  {}\n",
+            "the backup has {}. If the validators have lost theirs, copy the backup and any folder `records` to one of \
+             them.\nAfter that validator has joined, run this there, with the path of the copy:\n  {}\n",
             pluralize(&self.saved.len(), "sealed record", "sealed records"),
             self.import_command
         )
