@@ -19,6 +19,9 @@ pub use self::rows::{ROW_BYTES, Row, Rows, TableError};
 pub use self::sheet::{Line, SEPARATORS, Sheet};
 use crate::files::unify_line_ends;
 
+/// How to fix a row with too many cells. Quotes alone would not help a number such as `1,200`, which has two meanings.
+pub const EXTRA_CELLS_HINT: &str = "put text with a separator in quotes, and write numbers without commas";
+
 /// Why a text is not read as a whole number. The message begins with the text.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {

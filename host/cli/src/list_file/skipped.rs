@@ -78,9 +78,10 @@ impl Reason {
             ),
             Self::Variable => ("variable", "the URL's first variable does not follow a `/`; write its value"),
             Self::AboveHeader => ("above_header", "the row is above the header; move it"),
-            Self::TooManyCells => {
-                ("too_many_cells", "the row has more cells than the header; put text with a separator in quotes")
-            }
+            Self::TooManyCells => (
+                "too_many_cells",
+                "the row has more cells than the header; put text with a separator in quotes, and write numbers without commas",
+            ),
         }
     }
 }

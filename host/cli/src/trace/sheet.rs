@@ -5,7 +5,7 @@ use std::path::Path;
 
 use commands::failure::Failure;
 use commands::files::TextStream;
-use commands::spreadsheet::{self, TableError};
+use commands::spreadsheet::{self, EXTRA_CELLS_HINT, TableError};
 pub use commands::spreadsheet::{Line, Row};
 
 /// The rows in which InfluxDB 2 describes the columns of a table.
@@ -56,7 +56,7 @@ impl Sheet {
             let taken = if row.has_extra_cells {
                 let model = if is_header { "the header" } else { "the first row" };
                 let message = format!("the row has {} cells, but {model} has {}", row.cells().len(), first.cells.len());
-                Err(Failure::new(message, "put text that contains the separator in quotes"))
+                Err(Failure::new(message, EXTRA_CELLS_HINT))
             } else {
                 take(&row)
             };

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use commands::files::unify_line_ends;
-use commands::spreadsheet::{self, Row, Sheet, TableError, is_number, key, whole_number};
+use commands::spreadsheet::{self, EXTRA_CELLS_HINT, Row, Sheet, TableError, is_number, key, whole_number};
 
 use super::file::{COLUMNS, Line, Payments, Problem, collect, validate_line};
 
@@ -96,14 +96,14 @@ fn read_row(row: &Row<'_>, positions: [usize; 4], columns: usize) -> Result<Opti
     }
 
     if row.has_extra_cells || !is_complete {
-        let fix = if is_complete { "put text with a separator in quotes" } else { "add the missing cells" };
+        let fix = if is_complete { EXTRA_CELLS_HINT } else { "add the missing cells" };
         return Err(Problem::new(row.line, format!("expected {columns} columns, found {}; {fix}", cells.len())));
     }
 
     // Points such as `1,200` move the reason into a further column, whose own empty cell then exceeds the header.
     let mut further_cells = cells.iter().skip(positions.into_iter().max().unwrap_or_default() + 1);
     if row.has_unnamed_values || cells.len() > columns && further_cells.any(|cell| !cell.is_empty()) {
-        let message = "the row has more cells than the header has names; put text with a separator in quotes";
+        let message = format!("the row has more cells than the header has names; {EXTRA_CELLS_HINT}");
         return Err(Problem::new(row.line, message));
     }
 
@@ -144,6 +144,10 @@ mod tests {
     fn lines_that_could_be_misread_are_problems() {
         for (text, problem) in [
             ("a,1,7,x,y", "1 expected 4 columns, found 5; put text"),
+            (
+                "a,1,200,7,x",
+                "1 expected 4 columns, found 5; put text with a separator in quotes, and write numbers without",
+            ),
             ("node,points,round,reason,\na,1,200,7,x", "2 the row has more cells than the header has names"),
             ("node,points,round,reason,ticket\na,1,200,7,x,", "2 the row has more cells than the header has names"),
             ("node,points,round,why\na,1,7,x", "1 the header has no column `reason`"),

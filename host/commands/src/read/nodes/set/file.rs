@@ -105,7 +105,7 @@ fn csv_table(text: &str, skipped: &mut SkippedLines) -> Result<Table, Failure> {
         let cells = row.cells();
         // A short line may be the end of a file that is still being written.
         if row.has_unnamed_values || keys.iter().skip(cells.len()).any(|key| !key.is_empty()) {
-            let text = "the row has other cells than the header; put text with a separator in quotes";
+            let text = "the row has other cells than the header; put text with a separator in quotes, and write numbers without commas";
             skipped.add("cell_count", text, row.line);
         } else {
             let named_cells = keys.iter().cloned().zip(cells).filter(|(key, _)| !key.is_empty());
