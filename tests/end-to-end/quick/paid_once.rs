@@ -248,6 +248,8 @@ fn an_edited_compensation_pays_only_its_new_line_and_the_audit_names_the_receive
     );
 
     write("f-1,7,1,other points\n");
+    let (code, error) = run_err(&site.folder, &words("compensate lost.csv --dry-run"));
+    assert!(code == 1 && error.contains("would be refused"), "{error}");
     assert!(run_err(&site.folder, &pay).1.contains("got 100000 points for round 1"));
     let repeated = site.run_ok(&words("compensate lost.csv --yes --again"));
     assert!(repeated.contains("lost.csv:2: f-1: ") && repeated.contains("got 100000 points"), "{repeated}");

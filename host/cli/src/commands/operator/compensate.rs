@@ -61,7 +61,7 @@ pub struct Compensate {
     /// Pay all lines, also those that were paid before; use a file that has only the lines to repeat
     #[arg(long)]
     again: bool,
-    /// Pay nothing: show what would be paid, and which lines would be refused
+    /// Pay nothing: show what would be paid, and which lines would be refused; a refusal exits with 1
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -250,7 +250,15 @@ impl Compensate {
             }
             answer.insert("lines".into(), lines.collect());
         }
-        self.connection.output.print(&answer, |_| text)
+
+        // A closed output must not hide the refusal.
+        let printed = self.connection.output.print(&answer, |_| text);
+        if all_refused.is_some() || rows.iter().any(Row::is_refused) {
+            let failure =
+                Failure::new("the compensation would be refused", "correct what the dry run shows, and repeat it");
+            return Err(failure.at(self.file.display().to_string()));
+        }
+        printed
     }
 
     fn location(&self, line: &Line) -> String {
