@@ -4,8 +4,9 @@
 //! digests, and continues long cells in further lines.
 
 use comfy_table::presets::NOTHING;
-use comfy_table::{ContentArrangement, Table};
+use comfy_table::{ColumnConstraint, ContentArrangement, Table, Width};
 
+use super::wrap::text_width;
 use super::{field, terminal_width};
 
 /// Spaces between two columns.
@@ -44,6 +45,7 @@ impl Columns {
         let mut table = borderless(self.rows.iter().cloned());
         if let Some(width) = width.filter(|width| whole_width(&table) > *width) {
             table = borderless(self.rows.iter().map(|row| row.iter().map(|cell| shorten_keys(cell)).collect()));
+            keep_words_whole(&mut table, width);
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width.try_into().unwrap_or(u16::MAX));
         }
         table.trim_fmt() + "\n"
@@ -57,6 +59,23 @@ fn borderless(rows: impl Iterator<Item = Vec<String>>) -> Table {
         column.set_padding((if column.index == 0 { 0 } else { GAP }, 0));
     }
     table
+}
+
+/// Gives each column room for its longest word. If `width` is too small for that, the longest words break first.
+fn keep_words_whole(table: &mut Table, width: usize) {
+    let mut needed = vec![1; table.column_iter().count()];
+    for row in table.row_iter() {
+        for (longest, cell) in needed.iter_mut().zip(row.cell_iter()) {
+            *longest = cell.content().split(' ').map(text_width).fold(*longest, usize::max);
+        }
+    }
+
+    let room = width.saturating_sub(usize::from(GAP) * needed.len().saturating_sub(1));
+    let limit = (1..=room).rfind(|limit| needed.iter().map(|word| (*word).min(*limit)).sum::<usize>() <= room);
+    for (column, word) in table.column_iter_mut().zip(needed) {
+        let least = word.min(limit.unwrap_or(1)) + usize::from(column.padding_width());
+        column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(least.try_into().unwrap_or(u16::MAX))));
+    }
 }
 
 fn whole_width(table: &Table) -> usize {
@@ -81,7 +100,6 @@ fn shorten_if_key(word: &str) -> String {
 mod tests {
     use super::*;
     use crate::text::testing::KEY;
-    use crate::text::wrap::text_width;
 
     fn bans() -> Columns {
         let mut columns = Columns::new(&["name", "last round", "address", "policy", "by", "reason"]);
@@ -112,6 +130,18 @@ mod tests {
     fn a_terminal_gets_short_digests_and_texts_in_several_lines() {
         let text = bans().text_within(Some(80));
         assert!(text.contains("  8a88e3dd…  operator  it missed five") && text.lines().count() == 4, "{text}");
+    }
+
+    #[test]
+    fn no_word_breaks_while_the_longest_words_fit_side_by_side() {
+        let words = |width| {
+            let mut words: Vec<String> = bans().text_within(Some(width)).split_whitespace().map(String::from).collect();
+            words.sort();
+            words
+        };
+        for width in 51..120 {
+            assert_eq!(words(width), words(120), "{width}");
+        }
     }
 
     #[test]
