@@ -19,6 +19,9 @@ const EXACT_FLOATS: f64 = 1e15;
 /// How much of a key a message shows.
 const KEY_BYTES: usize = 60;
 
+/// How to give a policy a number with a fraction.
+pub const FRACTION_HINT: &str = "put it in quotes if the policy reads it as text, or else use a smaller unit";
+
 /// Why a text is not a valid policy config.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JsonError {
@@ -37,14 +40,12 @@ pub enum JsonError {
     TomlValue(String),
     #[error("a policy's config is a JSON object, such as {{\"warn\":2}}")]
     NotAnObject,
-    /// A fraction, a null, or a number beyond 64 bits.
-    #[error("`{path}` is {found}; a policy's config has whole numbers, text, booleans, lists and objects")]
-    UnsupportedValue {
-        /// The path inside the object, such as `a.b[1]`.
-        path: String,
-        /// The type of the value, in words.
-        found: &'static str,
-    },
+    /// It has the path inside the object, such as `a.b[1]`.
+    #[error("`{0}` is null; a policy's config has whole numbers, text, booleans, lists and objects")]
+    Null(String),
+    /// A fraction or a number beyond 64 bits, with its path.
+    #[error("`{0}` is a number with a fraction, or too large; {hint}", hint = FRACTION_HINT)]
+    Fraction(String),
     /// Longer than [`CONFIG_BYTES`].
     #[error("the config has {0} bytes; the limit is {max}", max = CONFIG_BYTES)]
     TooLong(usize),
@@ -231,10 +232,10 @@ fn checked_text(config: &Value) -> Result<String, JsonError> {
 }
 
 fn check(path: &str, value: &Value) -> Result<(), JsonError> {
-    let unsupported = |found| Err(JsonError::UnsupportedValue { path: path.trim_start_matches('.').into(), found });
+    let name = path.trim_start_matches('.');
     match value {
-        Value::Null => unsupported("null"),
-        Value::Number(number) if number.as_i64().is_none() => unsupported("a number with a fraction, or too large"),
+        Value::Null => Err(JsonError::Null(name.into())),
+        Value::Number(number) if number.as_i64().is_none() => Err(JsonError::Fraction(name.into())),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
         Value::Array(list) => list.iter().enumerate().try_for_each(|(i, item)| check(&format!("{path}[{i}]"), item)),
         Value::Object(map) => map.iter().try_for_each(|(key, item)| check(&format!("{path}.{key}"), item)),
@@ -299,6 +300,13 @@ mod tests {
         assert!(ConfigInput::parse(r#"{"ban":null}"#).unwrap().whole().is_err());
         for invalid in ["null", "[1]", r#"{"rules":[null]}"#, r#"{"ban":1.5}"#] {
             assert!(ConfigInput::parse(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn a_fraction_gets_the_advice_to_quote_it() {
+        for text in [r#"{"min":-3.5}"#, "min = -3.5"] {
+            assert!(canonical(text).unwrap_err().to_string().contains("put it in quotes"), "{text}");
         }
     }
 

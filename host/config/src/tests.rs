@@ -215,6 +215,12 @@ fn invalid_toml_is_reported_with_its_line() {
 }
 
 #[test]
+fn a_whole_number_with_a_point_gets_its_plain_form() {
+    let error = read("[node]\nrole = \"super\"\n[round]\ninterval_ms = 5000.0\n").unwrap_err().to_string();
+    assert!(error.contains("= write 5000 without a point"), "{error}");
+}
+
+#[test]
 fn a_character_that_looks_like_another_one_is_reported_with_its_line() {
     for text in ["[node]\nrole =\u{a0}\"super\"\n", "[node]\nrole = “super”\n"] {
         let error = read(text).unwrap_err().to_string();
@@ -395,7 +401,7 @@ lab/node.toml:4:19: `policy.ban.config` has a number with a fraction; policies g
    |
  4 | config = { warn = 1.5 }
    |                   ^^^
-   = use a smaller unit, such as basis points
+   = put it in quotes if the policy reads it as text, or else use a smaller unit
 ",
     );
 

@@ -247,6 +247,10 @@ fn type_hint(kind: Kind, found: &DeValue<'_>) -> String {
         (Kind::Setting(key), DeValue::Float(_)) if key.name.ends_with("_bp") => {
             "basis points are hundredths of a percent: 30 % is 3000".into()
         }
+        (Kind::Port | Kind::Number { .. } | Kind::Setting(_), DeValue::Float(float)) => {
+            let whole = float.as_str().parse().ok().and_then(json::whole_number);
+            whole.map(|number| format!("write {number} without a point")).unwrap_or_default()
+        }
         (Kind::List(list), DeValue::String(text)) if !matches!(list, ListKind::Command | ListKind::Notifications) => {
             format!("write a list: [\"{text}\"]")
         }
@@ -333,10 +337,7 @@ pub fn json_value(value: &Spanned<DeValue<'_>>, problems: &mut InvalidParts) -> 
         },
         DeValue::Float(float) => match float.as_str().parse().ok().and_then(json::whole_number) {
             Some(number) => Ok(number.into()),
-            None => Err(invalid(
-                "has a number with a fraction; policies get whole numbers only",
-                "use a smaller unit, such as basis points",
-            )),
+            None => Err(invalid("has a number with a fraction; policies get whole numbers only", json::FRACTION_HINT)),
         },
         DeValue::Datetime(_) => Err(invalid("has a date", "write it as text, or as a number of ms")),
         DeValue::Array(list) => {

@@ -4,7 +4,7 @@ use super::file::unknown_word_text;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum InvalidValue {
-    #[error("`config` has the fraction {0}: use integers only")]
+    #[error("`config` has the fraction {0}: {hint}", hint = config::json::FRACTION_HINT)]
     FractionInConfig(f64),
     #[error("`config` has a date: use a number or a string")]
     DateInConfig,
