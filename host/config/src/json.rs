@@ -11,7 +11,8 @@ use serde_json::{Map, Value};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::problem::line_and_column;
+use crate::FILE_BYTES;
+use crate::problem::{line_and_column, with_syntax_hint};
 use crate::value::json_value;
 
 /// Below this size, a float is exact enough to show which whole number was written.
@@ -112,8 +113,9 @@ fn toml_as_json(source: &str) -> Option<Result<String, JsonError>> {
         Ok(table) => table,
         Err(_) if is_meant_as_json(text) => return None,
         Err(error) => {
-            let position = position(source, error.span().map_or(text.len(), |span| span.start));
-            return Some(Err(JsonError::Toml(format!("{} {position}", error.message()))));
+            let at = error.span().map_or(text.len(), |span| span.start);
+            let message = format!("{} {}", error.message(), position(source, at));
+            return Some(Err(JsonError::Toml(with_syntax_hint(&message, text, line_and_column(text, at).0))));
         }
     };
 
@@ -144,8 +146,21 @@ fn parse_json(json: &str) -> Result<Value, JsonError> {
     match serde_json::from_str(json) {
         Ok(StrictValue(value)) => Ok(value),
         Err(error) if error.is_data() => Err(JsonError::RepeatedKey(error.to_string())),
-        Err(error) => Err(JsonError::Syntax(error.to_string())),
+        Err(error) => Err(JsonError::Syntax(explain_error(json, &error))),
     }
+}
+
+/// Why a text is not the expected JSON. The parser's message alone hides a wrong format or curly quotes.
+pub fn explain_error(text: &str, error: &serde_json::Error) -> String {
+    if !error.is_syntax() {
+        return error.to_string();
+    }
+
+    // The parser of TOML needs much memory for a large text.
+    if text.len() as u64 <= FILE_BYTES && DeTable::parse(text).is_ok_and(|table| !table.get_ref().is_empty()) {
+        return "the file is TOML, which is not accepted here".into();
+    }
+    with_syntax_hint(&error.to_string(), text, error.line())
 }
 
 /// Checks that a text is a sequence of JSON values in which no object has a key twice.
@@ -301,6 +316,22 @@ mod tests {
         for invalid in ["null", "[1]", r#"{"rules":[null]}"#, r#"{"ban":1.5}"#] {
             assert!(ConfigInput::parse(invalid).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn curly_quotes_are_named() {
+        for text in ["{\n\"a\": “b”}", "\nb = 1\na = “b”"] {
+            assert!(canonical(text).unwrap_err().to_string().contains("curly quotes"), "{text}");
+        }
+    }
+
+    #[test]
+    fn toml_in_place_of_json_is_named() {
+        let explained = |text: &str| explain_error(text, &serde_json::from_str::<Value>(text).unwrap_err());
+        for text in ["[[mirror]]\nurl = \"http://a.example\"\n", "[node]\nrole = \"super\"\n", "points = 10"] {
+            assert!(explained(text).starts_with("the file is TOML"), "{text}");
+        }
+        assert_eq!(explained("[1,]"), "trailing comma at line 1 column 4");
     }
 
     #[test]

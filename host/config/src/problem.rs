@@ -76,6 +76,18 @@ pub(crate) fn line_and_column(source: &str, at: usize) -> (usize, usize) {
     (before.matches('\n').count() + 1, before.chars().rev().take_while(|c| *c != '\n').count() + 1)
 }
 
+/// The likely cause of a syntax error in this line, from 1. Word processors and chats make quotes curly.
+pub fn curly_quotes_hint(source: &str, line: usize) -> Option<&'static str> {
+    let text = source.lines().nth(line.checked_sub(1)?)?;
+    let has_curly_quote = text.contains(|c: char| matches!(c, '\u{2018}'..='\u{201f}'));
+    has_curly_quote.then_some("the line has curly quotes; write straight ones, as in \"text\"")
+}
+
+/// The message of a syntax error in this line, followed by its [likely cause](curly_quotes_hint).
+pub fn with_syntax_hint(message: &str, source: &str, line: usize) -> String {
+    curly_quotes_hint(source, line).map_or_else(|| message.into(), |hint| format!("{message}; {hint}"))
+}
+
 /// The byte offset at which the character that contains the byte `at` starts.
 fn char_start(source: &str, at: usize) -> usize {
     (0..=at.min(source.len())).rev().find(|at| source.is_char_boundary(*at)).unwrap_or(0)

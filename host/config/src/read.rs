@@ -8,7 +8,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::keys::Key;
-use super::problem::{ConfigProblem, SourceLocation};
+use super::problem::{ConfigProblem, SourceLocation, curly_quotes_hint, line_and_column};
 use super::schema::{ConfigKey, SECTIONS, schema};
 use super::value::{Invalid, Value, from_text, from_toml};
 
@@ -92,7 +92,8 @@ impl Values {
         for error in errors {
             let span = error.span().unwrap_or(source.len()..source.len());
             let message = format!("this is not TOML: {}", error.message());
-            let mut hint = String::new();
+            let (line, _) = line_and_column(source, span.start);
+            let mut hint = curly_quotes_hint(source, line).unwrap_or_default().to_owned();
             if error.message() == "duplicate key" {
                 hint = "the file has this section or key already; make the change there".into();
             }

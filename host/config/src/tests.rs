@@ -225,6 +225,7 @@ fn a_character_that_looks_like_another_one_is_reported_with_its_line() {
     for text in ["[node]\nrole =\u{a0}\"super\"\n", "[node]\nrole = “super”\n"] {
         let error = read(text).unwrap_err().to_string();
         assert!(error.starts_with("lab/node.toml:2:") && error.contains("this is not TOML"), "{error}");
+        assert_eq!(error.contains("curly quotes"), text.contains('“'), "{error}");
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use commands::failure::Failure;
 use commands::spreadsheet::json_cell;
-use config::json::check_documents;
+use config::json::{check_documents, explain_error};
 use kernel::base::plain;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -20,7 +20,7 @@ const RECIPE: &str = "write it as a list of objects with a field `url`, for exam
 const MAX_DEPTH: usize = 3;
 
 pub fn read(text: &str, options: &ReadingOptions) -> Result<Records, Failure> {
-    check_documents(text).map_err(|error| invalid(&error))?;
+    check_documents(text).map_err(|error| invalid(&explain_error(text, &error)))?;
     let documents = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     let documents: Vec<&RawValue> = documents.collect::<Result<_, _>>().map_err(|error| invalid(&error))?;
     let items = match documents.as_slice() {
@@ -56,7 +56,7 @@ fn keep_digits(row: &mut Value, written: &RawValue) {
     }
 }
 
-fn invalid(error: &serde_json::Error) -> Failure {
+fn invalid(error: &impl ToString) -> Failure {
     let cause = plain::shortened(&error.to_string(), 200);
     Failure::new(format!("this is not valid JSON: {cause}"), "correct the file, or download it again")
 }

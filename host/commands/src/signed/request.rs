@@ -76,11 +76,12 @@ impl Request {
 
     /// Reads the text of a file: one request, or a list of at least one.
     pub fn parse_file(text: &str) -> Result<Vec<Self>, Failure> {
-        let stored: Vec<StoredRequest> = if text.trim_start().starts_with('[') {
-            serde_json::from_str(text).map_err(invalid)?
+        let parsed: serde_json::Result<Vec<StoredRequest>> = if text.trim_start().starts_with('[') {
+            serde_json::from_str(text)
         } else {
-            vec![serde_json::from_str(text).map_err(invalid)?]
+            serde_json::from_str::<StoredRequest>(text).map(|request| vec![request])
         };
+        let stored = parsed.map_err(|error| invalid(config::json::explain_error(text, &error)))?;
 
         if stored.is_empty() {
             return Err(invalid("the list is empty"));

@@ -93,7 +93,8 @@ pub fn replay(file: &Path, output: OutputOptions) -> Result<(), Failure> {
     let text = read_text(file, "the decision", MAX_BYTES, FILE_HINT)?;
     let invalid =
         |why: String| Failure::new(format!("this is not a recorded decision: {why}"), FILE_HINT).at(&location);
-    let recorded: DecisionFile = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
+    let recorded: DecisionFile =
+        serde_json::from_str(&text).map_err(|error| invalid(config::json::explain_error(&text, &error)))?;
     if recorded.calls.is_empty() {
         return Err(invalid("it has no call of a policy".into()));
     }

@@ -28,7 +28,9 @@ pub fn open_keys(text: &str) -> Result<(Directory, Option<Envelope>), String> {
     }
     match serde_json::from_str(text) {
         Ok(directory) => Ok((directory, None)),
-        Err(error) => Err(format!("this is not a directory of validators: {error}")),
+        Err(error) => {
+            Err(format!("this is not a directory of validators: {}", config::json::explain_error(text, &error)))
+        }
     }
 }
 

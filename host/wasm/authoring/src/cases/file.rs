@@ -403,7 +403,8 @@ pub(super) fn read(text: &str) -> Result<(Source, File), CaseError> {
             };
         }
 
-        let hint = suggestion(&message);
+        let line = error.span().and_then(|span| text.get(..span.start)).map_or(0, |before| before.split('\n').count());
+        let hint = suggestion(&message).or_else(|| config::problem::curly_quotes_hint(text, line).map(String::from));
         CaseError::File { position: error.span().map(|span| source.position(span.start)), message, hint }
     })?;
     Ok((source, file))

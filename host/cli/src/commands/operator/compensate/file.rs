@@ -6,6 +6,7 @@ use std::path::Path;
 use commands::failure::Failure;
 use commands::files::read_text;
 use config::json::whole_number;
+use config::problem::with_syntax_hint;
 use kernel::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, REASON_CHARS};
 use kernel::base::plain;
 use toml::Spanned;
@@ -142,8 +143,8 @@ fn line_of(text: &str, at: usize) -> usize {
 }
 
 fn syntax_problem(text: &str, error: &toml::de::Error) -> Problem {
-    let at = error.span().map_or(0, |span| span.start);
-    Problem::new(line_of(text, at), error.message())
+    let line = line_of(text, error.span().map_or(0, |span| span.start));
+    Problem::new(line, with_syntax_hint(error.message(), text, line))
 }
 
 fn read_toml_line(text: &str, item: &Spanned<DeValue<'_>>) -> Result<Line, Problem> {

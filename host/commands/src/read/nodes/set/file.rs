@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use api::view::{LabelRowBody, LabelValue};
-use config::json::check_documents;
+use config::json::{check_documents, explain_error};
 use kernel::base::plain;
 use kernel::members::labels::check_key;
 use serde_json::value::RawValue;
@@ -129,7 +129,10 @@ fn json_table(text: &str) -> Result<Table, Failure> {
         serde_json::Deserializer::from_str(text).into_iter().collect()
     };
     let objects = check_documents(text).and(parsed).map_err(|error| {
-        Failure::new(format!("this is no JSON list of objects: {}", plain::shortened(&error.to_string(), 200)), FORMS)
+        Failure::new(
+            format!("this is no JSON list of objects: {}", plain::shortened(&explain_error(text, &error), 200)),
+            FORMS,
+        )
     })?;
 
     let rows: Vec<Row> =
