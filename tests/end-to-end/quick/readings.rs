@@ -1,7 +1,7 @@
 //! A number that a health command prints reaches the operator, or its owner learns why not.
 
 use cluster::kit::strikes::LENIENT;
-use cluster::kit::{Site, run, start_super, until};
+use cluster::kit::{Site, run, start_super, until, wait_for_round};
 use serde_json::{Value, json};
 
 #[test]
@@ -54,4 +54,23 @@ fn staging_and_apply_ask_about_a_reading_that_the_cluster_does_not_keep() {
     let output = site.run_ok(&["policy", "apply", "policies.toml", "--yes"]);
     assert!(!output.contains("readings.names"), "{output}");
     assert!(output.contains("readings.temp.max") && !output.contains("max_deviation"), "{output}");
+}
+
+#[test]
+fn a_label_or_a_reading_that_no_node_has_gets_a_note() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "[readings]\nnames = [\"pm25\"]\n");
+    wait_for_round(&site.api, 2);
+    let printed = |arguments: &[&str]| {
+        let output = run(&site.folder, arguments);
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        printed.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+
+    let config = r#"{"label":"cel","readings":{"pm25":{"max_deviation":"5"}}}"#;
+    let staged = printed(&["policy", "stage", "reward", "builtin:reward-readings", "--policy-config", config]);
+    assert!(staged.contains("asks for `cel`, but no node has such a label"), "{staged}");
+
+    let backtest = printed(&["policy", "backtest", "builtin:reward-readings"]);
+    assert!(backtest.contains("needs the reading `temp`, but readings.names lacked it in"), "{backtest}");
 }

@@ -15,6 +15,7 @@ mod report;
 mod runner;
 mod signing;
 
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
@@ -160,10 +161,27 @@ impl Backtest {
         let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
 
         let mut unchecked_rounds = 0;
-        let mut steps =
-            history.by_ref().inspect(|step| unchecked_rounds += u64::from(step.as_ref().is_ok_and(is_unchecked)));
+        let readings = policies.iter().flatten().flat_map(|policy| policy.row.description.readings());
+        let mut rounds_without: BTreeMap<String, u64> = readings.map(|name| (name, 0)).collect();
+        let mut steps = history.by_ref().inspect(|step| {
+            if let Ok(Step::Entry(_, command)) = step
+                && let Command::Settle(settle) = &**command
+            {
+                unchecked_rounds += u64::from(settle.report.checks.is_none());
+                for (name, rounds) in &mut rounds_without {
+                    *rounds += u64::from(settle.report.readings.column(name).is_none());
+                }
+            }
+        });
         let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
         note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
+        for (name, rounds) in rounds_without.iter().filter(|(_, rounds)| **rounds > 0) {
+            note(&format!(
+                "a policy needs the reading `{name}`, but readings.names lacked it in {}, so no node had it; choose other \
+                 rounds with --from and --to, or use --trace",
+                pluralize(rounds, "round", "rounds")
+            ));
+        }
 
         let source = Source::History { cluster: state.meta.cluster.to_string(), first_round: history.first_round() };
         Ok(Box::new(Report::new(source, policies, &runs, self.accept)))
@@ -263,10 +281,6 @@ impl Backtest {
 
 fn has_signing_policy(policies: &[Option<Candidate>]) -> bool {
     policies.iter().flatten().any(|policy| policy.slot() == Slot::Signing)
-}
-
-fn is_unchecked(step: &Step) -> bool {
-    matches!(step, Step::Entry(_, command) if matches!(&**command, Command::Settle(settle) if settle.report.checks.is_none()))
 }
 
 /// Without this note, a policy that had no results to read would look mild or harsh for no visible reason.

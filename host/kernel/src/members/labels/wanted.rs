@@ -15,7 +15,7 @@ use crate::policies::columns::Extra;
 use crate::policies::interface::Slot;
 use crate::{NodeId, State};
 
-/// Values that a policy asks for and no member has, each as `key=value`.
+/// Values that a policy asks for and no member has, each as `key=value`, or as `key` if any value would do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MissingValues {
     /// No member has them when the policy is staged.
@@ -58,7 +58,8 @@ impl<'a> Sources<'a> {
     }
 }
 
-/// By the key of a label and the normal form of a value: the value as the policy writes it.
+/// By the key of a label and the normal form of a value: the value as the policy writes it. A key without values
+/// stands for any value.
 type Wanted = BTreeMap<String, BTreeMap<String, String>>;
 
 impl State {
@@ -115,8 +116,11 @@ impl State {
             let unchanged = self.members.iter().filter(|(node, _)| !changed.contains_key(node));
             let members = unchanged.map(|(_, member)| Sources::of(member)).chain(changed.values().copied());
             let labels: BTreeSet<&str> = members.filter_map(|sources| sources.get(key)).collect();
-            let present: BTreeSet<String> = labels.into_iter().flat_map(normal_items).collect();
+            if values.is_empty() && labels.is_empty() {
+                missing.push(key.clone());
+            }
 
+            let present: BTreeSet<String> = labels.into_iter().flat_map(normal_items).collect();
             let absent = values.iter().filter(|(normal, _)| !present.contains(*normal));
             missing.extend(absent.map(|(_, value)| format!("{key}={value}")));
         }
@@ -128,6 +132,9 @@ fn wanted_by<'a>(policies: impl IntoIterator<Item = &'a PolicyRow>) -> Wanted {
     let mut wanted = Wanted::new();
     for column in policies.into_iter().flat_map(|row| row.description.columns()) {
         let Extra::Label(label) = column else { continue };
+        if label.is_group() {
+            wanted.entry(label.key.clone()).or_default();
+        }
         for filter in label.filters() {
             wanted.entry(label.key.clone()).or_default().extend(spelled_items(&filter.value));
         }

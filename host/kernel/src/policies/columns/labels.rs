@@ -33,6 +33,11 @@ impl LabelColumn {
         if let Extra::Label(column) = Extra::parse(name)? { Some(column) } else { None }
     }
 
+    /// Whether the policy compares the members that have the same value.
+    pub(crate) const fn is_group(&self) -> bool {
+        matches!(self.content, Content::Group)
+    }
+
     pub(super) fn number(key: &str) -> Option<Self> {
         Self::new(key, Content::Number)
     }
