@@ -343,7 +343,11 @@ fn no_columns(line: &Line, why: &Mismatch, is_header: bool) -> Failure {
         Mismatch::Node => ("node", "--node-column"),
         Mismatch::Status => ("status", "--status-column"),
         Mismatch::Choice { option, name } => {
-            let hint = if is_header { "use one of these names, or" } else { "the file has no header: use" };
+            let hint = match kernel::nearest(name, line.cells.iter().map(String::as_str)) {
+                _ if !is_header => "the file has no header: use".to_owned(),
+                Some(near) => format!("did you mean {}? Or use", quote(near)),
+                None => "use one of these names, or".to_owned(),
+            };
             return Failure::new(
                 format!("{option}: there is no column {}; line {} has {cells}", quote(name), line.number),
                 format!("{hint} the column's number, from 1"),
@@ -354,7 +358,8 @@ fn no_columns(line: &Line, why: &Mismatch, is_header: bool) -> Failure {
     if is_header {
         let message =
             format!("the file has no header with a known column for the {subject}; line {} has {cells}", line.number);
-        Failure::new(message, format!("add {option} NAME; {NAMES_HINT}"))
+        let readings = if *why == Mismatch::Status { "or name each column of readings `reading.NAME`; " } else { "" };
+        Failure::new(message, format!("add {option} NAME; {readings}{NAMES_HINT}"))
     } else {
         Failure::new(
             format!(

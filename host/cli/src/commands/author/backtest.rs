@@ -213,9 +213,13 @@ impl Backtest {
         for policy in policies.iter().flatten() {
             if let Some(name) = policy.row.description.readings().find(|name| !file.trace.reading_names.contains(name))
             {
+                let near = kernel::nearest(&name, file.trace.reading_names.iter());
+                let near = near.map(|near| format!("the trace has `reading.{near}`; ")).unwrap_or_default();
                 return Err(Failure::new(
                     format!("{} needs the reading `{name}`, but the trace has none", printable(&policy.label)),
-                    format!("use a CSV file with a row for each node and time, and name a column `reading.{name}`"),
+                    format!(
+                        "{near}use a CSV file with a row for each node and time, and name a column `reading.{name}`"
+                    ),
                 ));
             }
         }

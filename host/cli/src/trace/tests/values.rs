@@ -76,3 +76,9 @@ fn a_column_named_data_can_have_another_meaning() {
         assert_eq!(values(&file), ["", ""], "{text}");
     }
 }
+
+#[test]
+fn an_unknown_column_gets_the_names_that_it_could_have() {
+    assert_rejected("node,round,temp\na,1,21.4\n", "", "column for the status", "`reading.NAME`");
+    assert_rejected("node,round,alive\na,1,up\n", "--status-column alvie", "no column `alvie`", "did you mean `alive`");
+}
