@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kernel::base::format::pluralize;
 use kernel::readings::{self, MAX_NAMES, NAME_RULE, ReadingError, ReadingNames, Readings, Reported};
 use serde_json::value::RawValue;
 
@@ -65,8 +66,10 @@ impl Output {
     /// may read these sentences, so they quote nothing but valid names.
     pub fn warnings(&self, kept: Option<&ReadingNames>) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.unreadable.map(|unreadable| unreadable.text().to_owned()));
-        if self.skipped.iter().any(|(_, why)| *why == Skipped::InvalidName) {
-            warnings.push(format!("a number is not sent, because its key is not a name: {NAME_RULE}"));
+        let unnamed = self.skipped.iter().filter(|(_, why)| *why == Skipped::InvalidName).count();
+        if unnamed > 0 {
+            let numbers = pluralize(&unnamed, "number whose key is not a name", "numbers whose keys are not names");
+            warnings.push(format!("not sent: {numbers}; {NAME_RULE}"));
         }
 
         for (reason, text) in [
@@ -181,7 +184,9 @@ mod tests {
             (r#"{"temp":1e10}"#, "not sent: temp; a reading must be between"),
             (r#"{"air":{"temp":1}}"#, "not sent: air; the object must be flat"),
             (r#"{"temp":null}"#, "not sent: temp; the value is not a number"),
-            (r#"{"pm2.5\u001b":7}"#, "its key is not a name"),
+            (r#"{"pm2.5\u001b":7}"#, "not sent: 1 number whose key is not a name"),
+            (r#"{"pm2.5":7,"1h":2}"#, "not sent: 2 numbers whose keys are not names"),
+            (r#"{"temp":"1","wind":"2"}"#, "not sent: temp, wind; print"),
             (r#"{"Temp":1,"temp":1}"#, "not kept: Temp; the cluster's setting readings.names lists temp"),
         ] {
             let warnings = Output::parse(text).warnings(Some(&names("temp")));
