@@ -38,6 +38,9 @@ const ROUTINE_ROWS: [&str; 12] = [
     "leader",
 ];
 
+/// A super that starts needs this time to find its leader, catch up, and see that a problem lasts.
+const FIRST_ALERTS_MS: u64 = 15_000;
+
 const EMPTY_SUPER_HINT: &str = "its log says what it waits for. If it has lost its data, the log has the commands that add it \
                                 again, to be run on another super";
 
@@ -121,7 +124,12 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
             rows.push(("hint", EMPTY_SUPER_HINT.into()));
             rows.extend(alert_rows(&group.alerts));
         }
-        Some(group) => rows.extend(super_rows(group)),
+        Some(group) => {
+            rows.extend(super_rows(group));
+            if status.uptime_ms < FIRST_ALERTS_MS {
+                rows.push(("view", "this super has just started, so alerts may still be missing".into()));
+            }
+        }
         None => {}
     }
 
@@ -377,6 +385,16 @@ mod tests {
         let mut status = json!(view::Status { own: Some(OwnStatus::default()), ..view::Status::default() });
         status.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
         super::status_text(&decode(&status).unwrap())
+    }
+
+    #[test]
+    fn a_super_that_has_just_started_does_not_seem_free_of_alerts() {
+        let mut status =
+            view::Status { group: Some(GroupStatus::default()), cluster: Some("lab#00".into()), ..Default::default() };
+        for (uptime_ms, has_remark) in [(8_000, true), (FIRST_ALERTS_MS, false)] {
+            status.uptime_ms = uptime_ms;
+            assert_eq!(super::status_text(&status).contains("alerts may still be missing"), has_remark);
+        }
     }
 
     #[test]
