@@ -35,8 +35,19 @@ fn each_step_of_the_tour_is_one_plain_command() {
 #[test]
 fn the_tour_swaps_each_of_the_three_policies_once() {
     let blocks = readme();
-    let swaps = steps(&blocks).filter_map(|step| step.strip_prefix("pingward policy stage "));
-    let slots: Vec<_> = swaps.filter_map(|arguments| arguments.split(' ').next()).collect();
+    let mut slots = Vec::new();
+    let mut slot_of_file = None;
+    for step in steps(&blocks) {
+        if let Some(section) = step.strip_prefix("cat >policies.toml <<'END'\n[policy.") {
+            slot_of_file = section.split(']').next();
+        } else if step.starts_with("pingward policy apply policies.toml") {
+            slots.push(slot_of_file.expect("the tour applies a file that it has not written"));
+        } else if let Some(arguments) = step.strip_prefix("pingward policy stage ") {
+            slots.extend(arguments.split(' ').next());
+        }
+    }
+
+    assert!(slot_of_file.is_some(), "the tour does not show `policy apply`");
     assert_eq!(slots, ["reward", "signing", "ban"]);
 }
 
