@@ -125,7 +125,7 @@ fn nodes_return_automatically_after_a_restore_without_strikes() {
     let before = last_round(&site.api);
     site.run_ok(&["cluster", "backup", "lab.backup"]);
 
-    // Follow the procedure in `host/docs/operations.md`. One follower is down during the restore.
+    // Follow the procedure in `host/docs/restore.md`. One follower is down during the restore.
     process.stop();
     running.remove(2).kill();
     let token = std::fs::read_to_string(followers[0].folder.join("data/admin.token")).unwrap();
