@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use serde_json::json;
+
 use super::{BuildError, read};
 
 const COMPILER: &str = "node_modules/typescript/bin/tsc";
@@ -27,13 +29,21 @@ pub(super) fn translate(dir: &Path, folder: &Path, sources: &mut Vec<(String, St
     if !dir.join(COMPILER).is_file() {
         return Err(BuildError::NoTool {
             message: format!("{first} needs the package typescript, which is not installed here"),
-            hint: format!("run `npm install --save-dev typescript@5 --prefix {}` and try again", dir.display()),
+            hint: format!("run `npm install --save-dev typescript --prefix {}` and try again", dir.display()),
         });
     }
 
+    // Beside the project's tsconfig.json, tsc 7 accepts files as arguments only with a flag that tsc 5 rejects.
+    let root = dir.canonicalize().map_err(|source| BuildError::File { path: dir.to_path_buf(), source })?;
+    let root = root.to_string_lossy();
+    let config = json!({
+        "compilerOptions": { "noCheck": true, "target": "es2022", "module": "es2022", "rootDir": root, "outDir": "." },
+        "files": inputs.iter().map(|path| format!("{root}/{path}")).collect::<Vec<_>>(),
+    });
+    super::inputs::write(folder, &[("tsconfig.json".to_owned(), config.to_string())])?;
+
     let mut command = Command::new("node");
-    command.current_dir(dir).args([COMPILER, "--noCheck", "--target", "es2022", "--module", "es2022"]);
-    command.args(["--rootDir", ".", "--outDir"]).arg(folder).args(inputs.iter().map(|path| format!("./{path}")));
+    command.current_dir(dir).args([COMPILER, "--project"]).arg(folder);
     // tsc prints its errors to standard output, which is reserved for the result of the build.
     let status = command.stdin(Stdio::null()).stdout(io::stderr()).status();
     if !status.map_err(|source| BuildError::File { path: "node".into(), source })?.success() {
