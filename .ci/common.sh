@@ -18,6 +18,10 @@ skip() {
     echo "SKIPPED: $1" >&2
 }
 
+# Debian's package of Node.js is too old, so `.ci/install` does not install it.
+node_hint="install Node.js 26 or newer with npm from https://nodejs.org/en/download"
+has_node() { type node npm >/dev/null 2>&1 && [ "$(node --print 'parseInt(process.versions.node)')" -ge 26 ]; }
+
 # Makes a server's program available. Installing Debian's package of that name would start the server, so this function
 # only unpacks the package into the build folder. Further arguments are packages that the program needs.
 unpack() (
