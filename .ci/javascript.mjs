@@ -7,18 +7,22 @@ import { join, resolve } from 'node:path';
 
 const projects = resolve(process.argv[2]);
 const cookbook = resolve('plugins/cookbook/ripe-atlas-js');
-const ts = createRequire(join(cookbook, 'package.json'))('typescript');
+const ts = createRequire(join(cookbook, 'package.json'))('typescript/sync');
+using api = new ts.API();
 
 function compile(slot) {
-  const folder = join(projects, slot);
-  const { config } = ts.readConfigFile(join(folder, 'tsconfig.json'), ts.sys.readFile);
-  const { fileNames, options } = ts.parseJsonConfigFileContent(config, ts.sys, folder);
+  const { fileNames, options, errors } = api.parseConfigFile(join(projects, slot, 'tsconfig.json'));
+  assert.deepEqual(errors, []);
   // Checking TypeScript's own library would take most of the time.
-  return ts.createProgram(fileNames, { ...options, skipDefaultLibCheck: true });
+  return api.createProgram(fileNames, { ...options, skipDefaultLibCheck: true });
 }
 
-const errors = (slot) => ts.getPreEmitDiagnostics(compile(slot))
-  .map((error) => `${error.file?.fileName}: ${ts.flattenDiagnosticMessageText(error.messageText, '\n')}`);
+function errors(slot) {
+  using program = compile(slot);
+  return ['Program', 'Syntactic', 'Global', 'Semantic']
+    .flatMap((kind) => program[`get${kind}Diagnostics`]())
+    .map((error) => `${error.fileName}: ${ts.flattenDiagnosticMessage(error, '\n')}`);
+}
 
 for (const slot of ['ban', 'reward', 'signing', 'check']) assert.deepEqual(errors(slot), []);
 const rule = join(projects, 'reward/rule.js');
@@ -28,7 +32,7 @@ copyFileSync(join(cookbook, 'rule.js'), rule);
 assert.deepEqual(errors('reward'), []);
 
 // The declared names and constants must be those of the running SDK.
-const program = compile('ban'), checker = program.getTypeChecker();
+const program = compile('ban'), { checker } = program.getProject();
 const sdkFile = (name) => join(projects, 'ban/pingward', name);
 const declarations = checker.getSymbolAtLocation(program.getSourceFile(sdkFile('pingward.d.ts')));
 const declared = new Map(checker.getExportsOfModule(declarations).map((symbol) => [symbol.name, symbol]));
@@ -52,7 +56,7 @@ for (const [name, object] of Object.entries(exported).filter(([, value]) => type
   assertSameNames(properties, object, name);
   for (const property of properties) {
     const type = checker.getTypeOfSymbol(property);
-    if (type.isLiteral()) assert.equal(type.value, object[property.name], `${name}.${property.name}`);
+    if (type.isLiteralType()) assert.equal(type.value, object[property.name], `${name}.${property.name}`);
   }
 }
 

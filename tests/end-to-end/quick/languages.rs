@@ -165,11 +165,11 @@ fn missing_tool_for_javascript_is_reported_with_its_install_command() {
     let folder = tempfile::tempdir().unwrap();
     let made = run_ok_stderr(folder.path(), &["policy", "new", "rule-js", "--slot", "reward", "--lang", "js"]);
     assert!(made.contains("rule-js/rule.js") && made.contains("npm ci --prefix rule-js"), "{made}");
-    let node = ("node", "echo v20.1.0");
+    let node = ("node", "echo v26.0.0");
     for (programs, missing, install) in [
-        (&[][..], "node is not installed: run", "apt-get install nodejs npm"),
-        (&[("node", "echo v16.2.0")], "node v16.2.0 is too old: run", "version 18 or newer"),
-        (&[node], "componentize-qjs 0.4.5 is not installed here: run", "`npm ci --prefix rule-js`"),
+        (&[][..], "node is not installed: install", "https://nodejs.org/en/download"),
+        (&[("node", "echo v25.9.0")], "node v25.9.0 is too old: install", "Node.js 26 or newer"),
+        (&[node], "componentize-qjs 0.5.0 is not installed here: run", "`npm ci --prefix rule-js`"),
     ] {
         let stderr = build_error(folder.path(), "rule-js", programs);
         assert!(
@@ -181,7 +181,7 @@ fn missing_tool_for_javascript_is_reported_with_its_install_command() {
     fs::create_dir_all(&tool).unwrap();
     fs::write(tool.join("package.json"), r#"{"version":"0.3.0"}"#).unwrap();
     let stderr = build_error(folder.path(), "rule-js", &[node]);
-    let missing = "componentize-qjs 0.3.0 is installed, but the package pins 0.4.5: run `npm ci --prefix rule-js`";
+    let missing = "componentize-qjs 0.3.0 is installed, but the package pins 0.5.0: run `npm ci --prefix rule-js`";
     assert!(stderr.contains(missing), "{stderr}");
 }
 

@@ -166,7 +166,7 @@ pub enum BuildError {
     NoTool {
         /// What is missing.
         message: String,
-        /// The command that installs it.
+        /// How to install it.
         hint: String,
     },
     /// The package's manifest or source folder is invalid.

@@ -23,8 +23,8 @@ use super::{
 use crate::pack::{Label, label_component};
 
 const TOOL: &str = "componentize-qjs";
-/// The oldest major version of Node.js that the tool supports.
-const MIN_NODE_VERSION: u64 = 18;
+/// The oldest major version of Node.js that a build accepts. `engines` in the templates names the same version.
+const MIN_NODE_VERSION: u64 = 26;
 /// Files of the SDK.
 const SDK: [&str; 2] = ["pingward.js", "serve.js"];
 /// Maximum number of modules of a policy. If there are more, the user probably named a wrong folder.
@@ -219,10 +219,7 @@ fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
         let message = if node.is_empty() { "node is not installed".into() } else { format!("node {node} is too old") };
         return Err(missing(
             message,
-            format!(
-                "run `apt-get install nodejs npm` (Debian, Ubuntu) or `brew install node` (macOS), version {MIN_NODE_VERSION} or \
-                 newer, and try again"
-            ),
+            format!("install Node.js {MIN_NODE_VERSION} or newer from https://nodejs.org/en/download, and try again"),
         ));
     }
 
@@ -230,7 +227,7 @@ fn tool(dir: &Path, manifest: &Manifest) -> Result<Tool, BuildError> {
     if !pinned.starts_with(|first: char| first.is_ascii_digit()) {
         return Err(manifest_error(
             dir,
-            format!("`devDependencies` must pin one version of {TOOL}, such as \"0.4.5\""),
+            format!("`devDependencies` must pin one version of {TOOL}, such as \"0.5.0\""),
         ));
     }
 
