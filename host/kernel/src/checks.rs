@@ -35,6 +35,7 @@ pub mod hop;
 pub mod instructions;
 pub mod ipv6;
 pub mod pool;
+pub mod pool_basis;
 pub mod report;
 pub mod result;
 pub mod secret;

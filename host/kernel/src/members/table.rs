@@ -79,6 +79,18 @@ impl<T> NodeTable<T> {
         rows.filter(move |(node, _)| keys.contains(node)).map(|(node, row)| (node, row))
     }
 
+    /// Whether `other` has the same keys in the same chunks, with rows that `are_alike`. Shared chunks are not read.
+    pub(crate) fn matches(&self, other: &Self, are_alike: impl Fn(&T, &T) -> bool) -> bool {
+        let mut chunks = self.chunks.values().zip(other.chunks.values());
+        self.len == other.len
+            && chunks.all(|(ours, theirs)| {
+                let mut rows = ours.iter().zip(theirs.iter());
+                core::ptr::eq(ours.as_slice(), theirs.as_slice())
+                    || ours.len() == theirs.len()
+                        && rows.all(|(our, their)| our.0 == their.0 && are_alike(&our.1, &their.1))
+            })
+    }
+
     /// The key of the chunk that a node belongs to. The lowest chunk may not exist yet.
     fn chunk_key(&self, node: &NodeId) -> NodeId {
         self.chunks.range(..=node).next_back().map_or(LOWEST, |(key, _)| *key)
@@ -185,6 +197,26 @@ mod tests {
     use super::*;
     use crate::Digest;
     use crate::base::random::Random;
+
+    #[test]
+    fn a_comparison_with_a_clone_reads_only_the_changed_chunk() {
+        let key = |number: u32| NodeId(Digest::of(&number.to_be_bytes()).0);
+        let table: NodeTable<u32> = (0..5_000).map(|number| (key(number), number)).collect();
+        let mut copy = table.clone();
+        *copy.get_mut(&key(7)).unwrap() += 1;
+        assert!(!table.matches(&copy, |one, other| one == other));
+
+        let compared = core::cell::Cell::new(0);
+        assert!(table.matches(&copy, |_, _| {
+            compared.set(compared.get() + 1);
+            true
+        }));
+        assert!((1..=CHUNK_ROWS).contains(&compared.get()));
+
+        copy.remove(&key(7));
+        copy.insert(key(5_000), 7);
+        assert!(!table.matches(&copy, |_, _| true));
+    }
 
     #[test]
     fn a_table_behaves_like_a_btree_map_and_its_clones_do_not_change() {

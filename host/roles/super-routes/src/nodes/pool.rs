@@ -2,7 +2,8 @@
 //!
 //! Clients poll the pool often, so it is cached at two levels:
 //!
-//! 1. [`PoolCache`] has a [`PoolSnapshot`] of the members, and replaces it only when the pool changes.
+//! 1. [`PoolCache`] has a [`PoolSnapshot`] of the members, and replaces it only when the pool changes. It reads the members
+//!    only when their [`PoolBasis`] has changed.
 //! 2. Each snapshot has the responses that were rendered from it, by format and filter. A response is valid until its
 //!    *head* changes. The head is a [`PoolView`] without entries: it has the round, and says whether the pool is stale.
 //!
@@ -21,6 +22,7 @@ use axum::extract::State;
 use axum::response::IntoResponse;
 use kernel::State as Cluster;
 use kernel::checks::CheckMode;
+use kernel::checks::pool_basis::PoolBasis;
 use kernel::{Digest, LogIndex, RoundId};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use rest::input::{POOL_HEADER, QueryParams, ReadLevel};
@@ -50,30 +52,26 @@ pub struct PoolCache(Arc<RwLock<CachedPool>>);
 
 #[derive(Debug, Default)]
 struct CachedPool {
-    /// The last log index that was applied when the pool was read.
+    /// The last log index that was applied when the basis was copied.
     applied: LogIndex,
+    basis: PoolBasis,
     snapshot: Arc<PoolSnapshot>,
 }
 
 impl PoolCache {
-    /// Reads the pool, at most once for each log index.
+    /// The pool of a state.
     pub fn of(&self, state: &Cluster) -> Arc<PoolSnapshot> {
         let cached = self.0.upgradable_read();
         if cached.applied == state.meta.applied {
             return Arc::clone(&cached.snapshot);
         }
 
-        let members = Members::of(state);
-        let old_in_cluster = OldPoolView::of(state);
-        // Most commands do not change the pool, and then its responses stay valid.
-        let snapshot = if members == cached.snapshot.members && old_in_cluster == cached.snapshot.old_in_cluster {
-            Arc::clone(&cached.snapshot)
-        } else {
-            Arc::new(PoolSnapshot { members, old_in_cluster, responses: Mutex::default() })
-        };
+        let basis = PoolBasis::of(state);
+        let snapshot =
+            if basis.matches(&cached.basis) { Arc::clone(&cached.snapshot) } else { cached.snapshot.renew(&basis) };
 
         *RwLockUpgradableReadGuard::upgrade(cached) =
-            CachedPool { applied: state.meta.applied, snapshot: Arc::clone(&snapshot) };
+            CachedPool { applied: state.meta.applied, basis, snapshot: Arc::clone(&snapshot) };
         snapshot
     }
 
@@ -117,6 +115,18 @@ struct Response {
 }
 
 impl PoolSnapshot {
+    /// Reads the pool. Most rounds do not change it, and then this snapshot stays, with its responses.
+    fn renew(self: &Arc<Self>, basis: &PoolBasis) -> Arc<Self> {
+        let state = basis.state();
+        let members = Members::of(&state);
+        let old_in_cluster = OldPoolView::of(&state);
+
+        if members == self.members && old_in_cluster == self.old_in_cluster {
+            return Arc::clone(self);
+        }
+        Arc::new(Self { members, old_in_cluster, responses: Mutex::default() })
+    }
+
     pub const fn len(&self) -> usize {
         self.members.pool_size()
     }

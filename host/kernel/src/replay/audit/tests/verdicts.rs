@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::base::envelope::ATTESTATION_TYPE;
+use crate::checks::pool_basis::PoolBasis;
 use crate::records::certificate::Verdict;
 use crate::records::order::{Order, SubmittedRecord};
 use crate::records::record::Record;
@@ -127,4 +128,16 @@ fn a_quota_needs_level_8_and_can_then_judge_an_older_batch() {
         cluster.operate(Operation::RetryBatch(batch));
     }
     assert_eq!([4, 1].map(|batch| sent_count(&cluster.state, batch)), [Some(0), Some(1)], "no record counts twice");
+}
+
+#[test]
+fn records_keep_the_basis_of_the_pool() {
+    let mut cluster = Cluster::with_batches(FeatureLevel::NEWEST, "sign");
+    let basis = PoolBasis::of(&cluster.state);
+    cluster.order_record();
+    cluster.accept(cluster.seal_of(1, 0, 3));
+    assert!(PoolBasis::of(&cluster.state).matches(&basis));
+
+    cluster.rounds(1, "ssss");
+    assert!(!PoolBasis::of(&cluster.state).matches(&basis));
 }
