@@ -1,4 +1,4 @@
-//! Stores keyframes: copies of the state at a fixed interval of rounds. Every replica stores its own. If a keyframe
+//! Stores keyframes: copies of the state at intervals of rounds. Every replica stores its own. If a keyframe
 //! cannot be stored, later rounds are replayed from the keyframe before it. A failing disk is detected when the next
 //! commands are applied.
 //!
@@ -11,7 +11,7 @@ use std::thread::JoinHandle;
 use kernel::Command;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
-use store::{KEYFRAME_ROUNDS, Store};
+use store::{Store, keyframe_rounds};
 
 use crate::blocking::BlockingMode;
 use crate::log::LogView;
@@ -19,7 +19,8 @@ use crate::types::RaftEntry;
 
 pub(crate) fn is_due_after(entry: &RaftEntry) -> bool {
     let EntryPayload::Normal(command) = &entry.payload else { return false };
-    matches!(&**command, Command::Settle(settle) if settle.round.0.is_multiple_of(KEYFRAME_ROUNDS))
+    let Command::Settle(settle) = &**command else { return false };
+    settle.round.0.is_multiple_of(keyframe_rounds(settle.report.presence.len()))
 }
 
 /// Stores one keyframe at a time, while further entries are applied.

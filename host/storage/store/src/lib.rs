@@ -53,7 +53,7 @@ pub use state::earnings::{Caveat, Earner, Earnings, EarningsReader, Income};
 pub use state::excerpt::{Excerpt, ExcerptPage, RoundFilter};
 pub use state::identity::{IdentityError, check_identity};
 pub use state::read::{LineKey, MoveKey};
-pub use state::replay::KEYFRAME_ROUNDS;
+pub use state::replay::{KEYFRAME_ROUNDS, keyframe_rounds};
 pub use state::rows::checkpoint::{pack_checkpoint, unpack_checkpoint};
 pub use state::rows::last_applied::{LastApplied, LogPosition, Membership, Replica, Vote};
 pub use state::rows::outage::OutageKey;

@@ -12,8 +12,18 @@ use crate::state::history;
 use crate::state::rows::pack::Packer;
 use crate::state::rows::{entry, keyframe, meta};
 
-/// Rounds between two keyframes.
+/// Most rounds between two keyframes.
 pub const KEYFRAME_ROUNDS: u64 = 256;
+
+/// Rounds between two keyframes, with this number of members in the queue. The time to replay a round grows with the
+/// members, so large clusters store keyframes more often. Each interval divides the longer ones.
+pub const fn keyframe_rounds(members: usize) -> u64 {
+    match members {
+        0..6_000 => KEYFRAME_ROUNDS,
+        6_000..12_000 => KEYFRAME_ROUNDS / 2,
+        _ => KEYFRAME_ROUNDS / 4,
+    }
+}
 
 impl Store {
     /// Stores the current state as a keyframe, from which later rounds can be replayed. Packing runs in parallel with
@@ -59,7 +69,7 @@ impl Store {
             if !has_state {
                 return false;
             }
-            let _ = state.apply(at, &command);
+            state.replay(at, &command);
             true
         });
 

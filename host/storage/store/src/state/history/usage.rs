@@ -10,7 +10,7 @@ use crate::disk::file_format;
 use crate::disk::tables::{COLUMNS, ENTRIES, ROUNDS};
 use crate::error::{StoreError, disk_error};
 use crate::state::rows::{entry, keyframe, meta, pieces, round};
-use crate::{KEYFRAME_ROUNDS, Store};
+use crate::{KEYFRAME_ROUNDS, Store, keyframe_rounds};
 
 /// Number of recent rounds whose median is the typical size. A wave of joins does not change a median.
 const SAMPLED_ROUNDS: usize = 15;
@@ -49,9 +49,13 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
 
     let mut sizes = Vec::<u64>::new();
     let mut next_settlement = None;
+    let mut members = 0_usize;
     for row in rounds.iter()?.rev().take(SAMPLED_ROUNDS + 1) {
         let (key, head) = row?;
-        let index = round::decode_head(key.value(), head.value())?.index.0;
+        let record = round::decode_head(key.value(), head.value())?;
+        let index = record.index.0;
+        let (up, down, unknown) = record.counts;
+        members = members.max(up as usize + down as usize + unknown as usize);
         // Commands may still follow the newest round.
         let Some(end) = next_settlement.replace(index) else { continue };
 
@@ -85,5 +89,5 @@ fn recent_round_bytes(reader: &ReadTransaction) -> Result<Option<u64>, StoreErro
     if sizes.len() < MIN_SAMPLED_ROUNDS {
         return Ok(None);
     }
-    Ok(sizes.get(sizes.len() / 2).map(|median| median + keyframe / KEYFRAME_ROUNDS))
+    Ok(sizes.get(sizes.len() / 2).map(|median| median + keyframe / keyframe_rounds(members)))
 }

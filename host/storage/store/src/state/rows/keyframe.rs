@@ -148,17 +148,23 @@ fn load(key: u64, rows: &Rows) -> Result<State, StoreError> {
     create_all(&transaction)?;
 
     let mut components = Vec::new();
-    for (position, key, value) in &rows.u64_rows {
-        let table = *U64_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;
-        transaction.open_table(table)?.insert(key, value.as_slice())?;
-    }
-    for (position, key, value) in &rows.bytes_rows {
-        if usize::from(*position) == COMPONENTS_POSITION {
-            components.push(kernel::Digest(key32(TABLE, key)?));
-            continue;
+    for part in rows.u64_rows.chunk_by(|one, next| one.0 == next.0) {
+        let table = part.first().and_then(|row| U64_TABLES.get(usize::from(row.0)).copied()).ok_or_else(unknown)?;
+        let mut table = transaction.open_table(table)?;
+        for (_, key, value) in part {
+            table.insert(key, value.as_slice())?;
         }
-        let table = *BYTES_TABLES.get(usize::from(*position)).ok_or_else(unknown)?;
-        transaction.open_table(table)?.insert(key.as_slice(), value.as_slice())?;
+    }
+    for part in rows.bytes_rows.chunk_by(|one, next| one.0 == next.0) {
+        let table = part.first().and_then(|row| BYTES_TABLES.get(usize::from(row.0)).copied()).ok_or_else(unknown)?;
+        let mut table = transaction.open_table(table)?;
+        for (position, key, value) in part {
+            if usize::from(*position) == COMPONENTS_POSITION {
+                components.push(kernel::Digest(key32(TABLE, key)?));
+            } else {
+                table.insert(key.as_slice(), value.as_slice())?;
+            }
+        }
     }
     transaction.commit()?;
 
