@@ -28,6 +28,7 @@ use crate::points::statement_trees::StatementTrees;
 use crate::policies::decisions::RewardCache;
 use crate::response::{Freshness, ReadResponse};
 use crate::round_cache::RoundCache;
+use crate::rounds::past_state::PastState;
 
 type StateRead = Box<dyn FnOnce(&State) -> AnyValue + Send>;
 /// Reads history, and returns the step that completes the result from the state.
@@ -44,6 +45,7 @@ pub struct Caches {
     pub readings: ReadingsCache,
     pub rewards: RewardCache,
     pub queue_orders: QueueOrders,
+    pub past_state: PastState,
     pub statement_trees: StatementTrees,
     pub in_flight: InFlight,
 }

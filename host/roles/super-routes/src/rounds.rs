@@ -5,6 +5,7 @@
 pub mod days;
 pub mod excerpt;
 pub mod inputs;
+pub mod past_state;
 pub mod series;
 
 use api::problem::{Code, Problem};

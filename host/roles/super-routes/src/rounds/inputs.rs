@@ -28,6 +28,7 @@ use utoipa::IntoParams;
 use crate::App;
 use crate::path::{PathParam, require_round_slot};
 use crate::response::{Freshness, ReadResponse};
+use crate::rounds::past_state::PastState;
 use crate::rounds::unknown_round;
 use crate::short_ids::{Origin, find_node};
 
@@ -150,12 +151,13 @@ pub async fn inputs(
     };
 
     let group = app.part.group.clone();
+    let caches = Arc::clone(&app.caches);
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let view = app.history(
         freshness,
         move |store| {
             let keys = nodes.map(|nodes| keys_in_round(&group, store, round, nodes)).transpose()?;
-            rebuild(store, round, slot, keys.as_deref(), query.skip)
+            rebuild(store, &caches.past_state, round, slot, keys.as_deref(), query.skip)
         },
         move |result, state| match result {
             RebuildResult::Inputs(view) => Ok(*view),
@@ -203,6 +205,7 @@ enum RebuildResult {
 
 fn rebuild(
     store: &Store,
+    past_state: &PastState,
     round: RoundId,
     slot: Slot,
     nodes: Option<&[NodeId]>,
@@ -220,7 +223,7 @@ fn rebuild(
     }
 
     let Some(settle) = store.settlement(round)? else { return Ok(RebuildResult::UnknownRound) };
-    let Some(state) = store.state_at(settle.state_index)? else {
+    let Some(state) = past_state.at(store, settle.state_index)? else {
         let detail = format!("the stored history is too short to rebuild the policy's input of round {round}");
         let hint = "try a later round; to keep more history, raise history.max_bytes";
         return Ok(RebuildResult::Problem(Problem::new(Code::InputsUnknown, detail).hint(hint)));

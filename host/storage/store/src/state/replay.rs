@@ -56,13 +56,23 @@ impl Store {
     /// Only the size of history limits the work. A crash can lose a keyframe, and releases up to 0.10.0 skipped many
     /// while they caught up.
     pub fn state_at(&self, index: LogIndex) -> Result<Option<State>, StoreError> {
+        self.state_from(None, index)
+    }
+
+    /// Like [`Store::state_at`], but continues from an earlier result if that is nearer than a keyframe.
+    pub fn state_from(&self, known: Option<State>, index: LogIndex) -> Result<Option<State>, StoreError> {
         let reader = self.reader()?;
         if index > meta::read_applied(&reader)? {
             return Ok(None);
         }
 
-        // Before the first keyframe, replay starts with the empty state and the command that created the cluster.
-        let mut state = keyframe::read(&reader, index)?.unwrap_or_default();
+        let keyframe_index = keyframe::latest_index(&reader, index)?.unwrap_or_default();
+        let mut state = match known.filter(|known| (keyframe_index..=index).contains(&known.meta.applied)) {
+            // The oldest commands are deleted first, so all commands after a stored one are stored too.
+            Some(known) if entry::is_stored(&reader, known.meta.applied)? => known,
+            // Before the first keyframe, replay starts with the empty state and the command that created the cluster.
+            Some(_) | None => keyframe::read(&reader, index)?.unwrap_or_default(),
+        };
         let after = state.meta.applied;
         let is_complete = entry::each(&reader, after, index, |at, command| {
             let has_state = state.is_created() || matches!(command, Command::CreateCluster(_));

@@ -50,6 +50,31 @@ fn every_past_state_is_replayed_from_the_keyframe_before_it() {
 }
 
 #[test]
+fn a_replay_continues_from_a_known_state_only_if_that_is_nearer_than_a_keyframe() {
+    let store = Store::open(&Disk::memory(), PLENTY).unwrap();
+    let (mut player, steps) = Player::with_members(4, 3);
+    commit(&store, &steps).unwrap();
+    let mut states = Vec::new();
+    for at in 0..5 {
+        commit(&store, &[player.settle()]).unwrap();
+        states.push(player.state.clone());
+        if at == 2 {
+            store.store_keyframe().unwrap();
+        }
+    }
+
+    // No settlement changes this field, so it shows where a replay began.
+    let mark = Some(7);
+    for (from, to, continues) in [(0, 1, true), (3, 3, true), (2, 4, true), (1, 3, false), (4, 3, false)] {
+        let mut known = states[from].clone();
+        known.meta.last_backup_ms = mark;
+        let mut found = store.state_from(Some(known), states[to].meta.applied).unwrap().unwrap();
+        assert_eq!(found.meta.last_backup_ms.take() == mark, continues, "{from} to {to}");
+        assert_eq!(without_bytes(&found), without_bytes(&states[to]));
+    }
+}
+
+#[test]
 fn states_from_before_the_stored_history_are_unavailable() {
     const LIMIT: u64 = 400_000;
     let store = Store::open(&Disk::memory(), LIMIT).unwrap();

@@ -225,6 +225,13 @@ pub(crate) fn is_stored(transaction: &WriteTransaction, index: LogIndex) -> Resu
     Ok(table.get(index.0)?.is_some())
 }
 
+/// The log index of the latest keyframe at or before a log index.
+pub(crate) fn latest_index(reader: &ReadTransaction, index: LogIndex) -> Result<Option<LogIndex>, StoreError> {
+    let table = reader.open_table(KEYFRAMES)?;
+    let row = table.range(..=index.0)?.next_back().transpose()?;
+    Ok(row.map(|(key, _)| LogIndex(key.value())))
+}
+
 /// The state in the latest keyframe at or before a log index.
 pub(crate) fn read(reader: &ReadTransaction, index: LogIndex) -> Result<Option<State>, StoreError> {
     let table = reader.open_table(KEYFRAMES)?;
