@@ -4,7 +4,8 @@
 //! `apply` builds no tree, so a statement does not delay its round. Validators derive the tree with
 //! [`audit`](crate::replay::audit). The log only stores their signatures.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use minicbor::{Decode, Encode};
 
@@ -163,6 +164,34 @@ impl StatementTree {
     pub fn proof(&self, key: &NodeId) -> Option<HoldingProof> {
         let index = self.holdings.binary_search_by_key(key, |holding| holding.node).ok()?;
         Some(HoldingProof { holding: *self.holdings.get(index)?, index: index as u32, path: self.tree.path(index)? })
+    }
+}
+
+/// The states of the last two rounds that get a statement: the latest sealed one, and the one that awaits its signatures.
+/// Each has only the rows that [`StatementTree::of`] reads.
+#[derive(Debug, Default)]
+pub struct StatementStates(VecDeque<Arc<State>>);
+
+impl StatementStates {
+    /// Copies a state whose last command was a settlement, if its round gets a statement.
+    pub fn note_settlement(&mut self, state: &State) {
+        if !state.is_statement_due() {
+            return;
+        }
+
+        self.0.push_front(Arc::new(State {
+            meta: state.meta.clone(),
+            members: state.members.clone(),
+            wallets: state.wallets.clone(),
+            validators: state.validators.clone(),
+            ..State::default()
+        }));
+        self.0.truncate(2);
+    }
+
+    /// The state after the settlement with this log index.
+    pub fn get(&self, index: LogIndex) -> Option<Arc<State>> {
+        self.0.iter().find(|state| state.meta.applied == index).cloned()
     }
 }
 

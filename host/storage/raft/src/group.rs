@@ -170,6 +170,12 @@ impl Group {
         }
     }
 
+    /// The rows for the statement of the settlement with this log index. `None` unless it is one of the last two that
+    /// this process has applied.
+    pub fn statement_state(&self, index: LogIndex) -> Option<Arc<State>> {
+        self.inner.view.statement_state(index)
+    }
+
     /// Waits until this super has applied every command acknowledged anywhere before the call: later reads are
     /// linearizable. Returns the log index that it waited for.
     pub fn linearizable(&self) -> BoxFuture<'_, Result<LogIndex, GroupError>> {

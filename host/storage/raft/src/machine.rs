@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use kernel::points::statement::StatementStates;
 use kernel::time::clock::StateTime;
 use kernel::{ClusterEvent, LogIndex, Rejection, Reply, RoundId, State};
 use openraft::OptionalSend;
@@ -95,6 +96,7 @@ struct Shared {
     keyframes: KeyframeWriter,
     state: StateLock,
     state_check: Arc<SharedCheck>,
+    statement_states: Mutex<StatementStates>,
     last_applied: RwLock<LastApplied>,
     /// Log index and result of entries that were applied before openraft passed them. At most [`MAX_BATCH`].
     early_replies: Mutex<VecDeque<(u64, Result<Reply, Rejection>)>>,
@@ -139,6 +141,7 @@ impl Machine {
             keyframes: KeyframeWriter::default(),
             state,
             state_check,
+            statement_states: Mutex::default(),
             last_applied,
             early_replies,
             writes,
@@ -159,6 +162,10 @@ impl Machine {
 
     pub(crate) fn try_lock_state(&self) -> Option<RwLockReadGuard<'_, State>> {
         self.shared.state.try_read()
+    }
+
+    pub(crate) fn statement_state(&self, index: LogIndex) -> Option<Arc<State>> {
+        self.shared.statement_states.lock().get(index)
     }
 
     /// The last applied entry, and the members at that point.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use kernel::{ClusterEvent, State};
+use kernel::{ClusterEvent, LogIndex, State};
 use parking_lot::RwLockReadGuard;
 use tokio::sync::{broadcast, watch};
 
@@ -60,6 +60,10 @@ impl StateView {
 
     pub(crate) fn try_lock(&self) -> Option<RwLockReadGuard<'_, State>> {
         self.machine.get()?.try_lock_state()
+    }
+
+    pub(crate) fn statement_state(&self, index: LogIndex) -> Option<Arc<State>> {
+        self.machine.get()?.statement_state(index)
     }
 
     pub(crate) fn applied(&self) -> watch::Receiver<Applied> {

@@ -5,7 +5,7 @@ use ed25519_dalek::Signer as _;
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
 use crate::machine::command::*;
-use crate::points::statement::{SealStatement, SignedStatement};
+use crate::points::statement::{SealStatement, SignedStatement, StatementStates};
 use crate::policies::calls::DecisionInputs;
 use crate::policies::interface::{Fault, FaultKind, presence};
 use crate::records::validators::Validator;
@@ -242,6 +242,24 @@ fn only_a_quorum_seals_a_statement_and_only_once() {
     let mut wrong = Cluster::new();
     wrong.accept(seal(signed_by(&Statement { root: Digest::of(b"other"), ..statement }, &[0, 1, 2])));
     assert_eq!(difference(wrong.audit()).subject, "root of the statement");
+}
+
+#[test]
+fn the_states_of_the_last_two_statements_give_their_trees() {
+    let mut cluster = Cluster::at_level(FeatureLevel::FOUR);
+    cluster.rounds(1, "ssss");
+    cluster.claim("a", "wallet");
+    let mut states = StatementStates::default();
+    for _ in 4..=9 {
+        cluster.rounds(1, "ssss");
+        states.note_settlement(&cluster.state);
+    }
+
+    for round in 4..=9 {
+        let (_, state) = cluster.settlement(round).unwrap();
+        let kept = states.get(state.meta.applied).map(|kept| StatementTree::of(&kept).statement);
+        assert_eq!(kept, [6, 8].contains(&round).then(|| StatementTree::of(state).statement), "{round}");
+    }
 }
 
 #[test]

@@ -1,16 +1,18 @@
-//! Rebuilds the trees of sealed statements from history. That takes seconds in a large cluster, so two trees stay in
-//! memory: the latest one, and the earlier one that was requested last.
+//! Builds the trees of sealed statements. The group has the states of the latest ones. Any other state is restored from
+//! history, which can take a second or more. Two trees stay in memory: the latest one, and the earlier one that was
+//! requested last.
 
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::RoundId;
 use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
+use kernel::{RoundId, State};
 use parking_lot::Mutex;
 use rest::store_failed;
 use store::Store;
 
 use crate::App;
+use crate::response::Freshness;
 
 /// A sealed statement with its tree.
 pub type SealedTree = Arc<(SignedStatement, StatementTree)>;
@@ -22,23 +24,37 @@ pub struct StatementTrees {
     earlier: CachedTree,
 }
 
-/// The requested round, and the statement for it.
+/// A round has at most one sealed statement, so the statement's round identifies a tree.
 #[derive(Clone, Default)]
-struct CachedTree(Arc<Mutex<Option<(RoundId, SealedTree)>>>);
+struct CachedTree(Arc<Mutex<Option<SealedTree>>>);
 
 impl CachedTree {
     fn get(&self, round: RoundId) -> Option<SealedTree> {
-        self.0.lock().as_ref().filter(|(requested, _)| *requested == round).map(|(_, tree)| Arc::clone(tree))
+        self.0.lock().clone().filter(|sealed| sealed.0.statement.round == round)
     }
 
-    fn get_or_rebuild(&self, store: &Store, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
-        // Another request may have rebuilt the tree while this one waited.
+    /// `recent` is the statement's state, if that is in memory.
+    fn get_or_build(
+        &self,
+        store: &Store,
+        signed: SignedStatement,
+        recent: Option<Arc<State>>,
+    ) -> Result<SealedTree, Problem> {
+        let round = signed.statement.round;
+        // Another request may have built the tree while this one waited.
         if let Some(tree) = self.get(round) {
             return Ok(tree);
         }
 
-        let tree = rebuild(store, latest, round)?;
-        *self.0.lock() = Some((round, Arc::clone(&tree)));
+        let state = match recent {
+            Some(state) => state,
+            None => {
+                let restored = store.state_at(signed.statement.index).map_err(store_failed)?;
+                Arc::new(restored.ok_or_else(|| no_statement(round))?)
+            }
+        };
+        let tree = build(signed, &state)?;
+        *self.0.lock() = Some(Arc::clone(&tree));
         Ok(tree)
     }
 }
@@ -50,22 +66,34 @@ impl StatementTrees {
     /// `no_statement` if history does not have it; `statement_mismatch` if this super derives another root.
     pub async fn get(&self, app: &App, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
         let round = round.min(latest.round);
-        let cached = if round == latest.round { &self.latest } else { &self.earlier }.clone();
-        if let Some(tree) = cached.get(round) {
+        if let Some(tree) = self.stored(round) {
             return Ok(tree);
         }
 
+        let read =
+            app.history(Freshness::LOCAL, move |store| store.sealed_statement(latest, round), |signed, _| signed);
+        let signed = read.await?.body.ok_or_else(|| no_statement(round))?;
+        if let Some(tree) = self.stored(signed.statement.round) {
+            return Ok(tree);
+        }
+
+        // A state in memory need not wait behind replays.
+        let recent = app.part.group.statement_state(signed.statement.index);
+        let limiter = if recent.is_some() { &app.capacity.lists } else { &app.capacity.replays };
+
         // The thread stores the result, even if the client has disconnected.
+        let cached = if signed.statement.round == latest.round { &self.latest } else { &self.earlier }.clone();
         let store = Arc::clone(&app.part.store);
-        app.capacity.replays.run(app.capacity_timeout(), move || cached.get_or_rebuild(&store, latest, round)).await?
+        limiter.run(app.capacity_timeout(), move || cached.get_or_build(&store, signed, recent)).await?
+    }
+
+    fn stored(&self, round: RoundId) -> Option<SealedTree> {
+        self.latest.get(round).or_else(|| self.earlier.get(round))
     }
 }
 
-fn rebuild(store: &Store, latest: StatementLink, round: RoundId) -> Result<SealedTree, Problem> {
-    let signed = store.sealed_statement(latest, round).map_err(store_failed)?.ok_or_else(|| no_statement(round))?;
-    let state = store.state_at(signed.statement.index).map_err(store_failed)?.ok_or_else(|| no_statement(round))?;
-    let tree = StatementTree::of(&state);
-
+fn build(signed: SignedStatement, state: &State) -> Result<SealedTree, Problem> {
+    let tree = StatementTree::of(state);
     if tree.statement != signed.statement {
         let round = signed.statement.round;
         let root = signed.statement.root;

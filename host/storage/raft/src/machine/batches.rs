@@ -142,6 +142,9 @@ impl Shared {
         }
         let outcome = state.apply_together(index, command, shared);
         self.state_check.lock().note_settlement(state);
+        if outcome.reply.is_ok() {
+            self.statement_states.lock().note_settlement(state);
+        }
         outcome
     }
 
