@@ -1,17 +1,23 @@
 //! Backtests: what a policy would have done over a cluster's history or an uptime trace.
 //!
 //! A [`Run`] is one policy in a [simulated](crate::replay::simulation) cluster of its own. The caller feeds it one
-//! [`Step`] at a time, and its [`Score`] is the result. Runs share nothing, so they can advance in parallel.
+//! [`Step`] at a time, and its [`Score`] is the result. A [`Recording`] replays the real cluster once for all
+//! runs. They only read its steps, so they can advance in parallel.
 //! [`signing`] compares verdicts on stored records instead.
 //!
 //! Invariant: the same steps and policies give the same score on any machine.
 
 mod comparison;
+mod recording;
 mod score;
 pub mod signing;
 mod trace;
 
+use std::borrow::Cow;
+
 pub use comparison::{ChangedMember, Comparison, DifferenceKind};
+use recording::settles_suspect_round;
+pub use recording::{RecordedEntry, Recording};
 use score::Sighting;
 pub use score::{Exclusions, MemberScore, Sample, Score};
 use trace::TraceCluster;
@@ -21,13 +27,13 @@ use crate::members::QueueState;
 use crate::policies::PolicyRow;
 use crate::replay::shadow::Shadow;
 use crate::replay::simulation::{Decide, Rules};
-use crate::{Command, Digest, LogIndex, NodeId, Settings, State};
+use crate::{Command, Digest, NodeId, Settings, State};
 
 /// The input of a run.
 #[derive(Clone, Debug)]
 pub enum Step {
     /// The next entry of history.
-    Entry(LogIndex, Box<Command>),
+    Entry(Box<RecordedEntry>),
     /// Settles the round of the trace that the run has already read, and reads the following one. The run reads one
     /// round ahead, because nodes join one round before they are pinged.
     TraceRound {
@@ -40,8 +46,16 @@ impl Step {
     /// Whether the step tries to settle a round, and so needs policies.
     pub fn is_round(&self) -> bool {
         match self {
-            Self::Entry(_, command) => matches!(**command, Command::Settle(_)),
+            Self::Entry(entry) => matches!(entry.command, Command::Settle(_)),
             Self::TraceRound { .. } => true,
+        }
+    }
+
+    /// The number of members of which the step has a copy of its own.
+    pub fn copied_members(&self) -> usize {
+        match self {
+            Self::Entry(entry) if self.is_round() => entry.after.members.len(),
+            Self::Entry(_) | Self::TraceRound { .. } => 0,
         }
     }
 }
@@ -91,6 +105,7 @@ impl Run {
         &self.score
     }
 
+    /// A run of recorded decisions has only a part of the state, as of its last round.
     pub fn state(&self) -> &State {
         match &self.cluster {
             Cluster::Recorded(state) => state,
@@ -109,13 +124,11 @@ impl Run {
         !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
     }
 
-    /// A copy that continues without the guard; `None` unless `next` settles a suspect round. The guard makes no
+    /// A copy that continues without the guard; call this before each step until it returns one. The guard makes no
     /// difference before the first suspect round, so until then one run gives the results with and without it.
     pub fn fork_without_guard(&self, next: &Step) -> Option<Self> {
         let is_suspect = match (next, &self.cluster) {
-            (Step::Entry(_, command), _) => {
-                matches!(&**command, Command::Settle(settle) if settle.report.guard_result.is_suspect())
-            }
+            (Step::Entry(entry), _) => settles_suspect_round(&entry.command),
             (Step::TraceRound { .. }, Cluster::Trace(cluster)) => cluster.is_next_round_suspect(),
             (Step::TraceRound { .. }, _) => false,
         };
@@ -124,9 +137,10 @@ impl Run {
         }
 
         // The recorded decisions were made with the guard, so the copy must simulate its own.
-        let cluster = match self.cluster.clone() {
-            Cluster::Recorded(state) => Cluster::Shadow(Box::new(Shadow::with_policies_of_log(*state))),
-            simulated @ (Cluster::Shadow(_) | Cluster::Trace(_)) => simulated,
+        let cluster = if let (Cluster::Recorded(_), Step::Entry(entry)) = (&self.cluster, next) {
+            Cluster::Shadow(Box::new(Shadow::with_policies_of_log(entry.before_first_suspect.clone()?)))
+        } else {
+            self.cluster.clone()
         };
         Some(Self { cluster, rules: Rules { ignores_guard: true, ..self.rules }, score: self.score.clone() })
     }
@@ -138,20 +152,29 @@ impl Run {
         }
 
         match (&mut self.cluster, step) {
-            (Cluster::Recorded(state), Step::Entry(index, command)) => {
-                let outcome = state.replay(*index, command);
-                self.score.add_round(state, &outcome, |node| recorded_sighting(state, node));
+            (Cluster::Recorded(state), Step::Entry(entry)) if step.is_round() => {
+                **state = entry.after.clone();
+                self.score.add_round(state, &entry.outcome, |node| recorded_sighting(state, node));
             }
-            (Cluster::Shadow(shadow), Step::Entry(index, command)) => {
+            (Cluster::Shadow(shadow), Step::Entry(entry)) => {
                 shadow.rules = self.rules;
-                let Some((_, outcome)) = shadow.follow(*index, command, decide) else { return };
+                let followed = shadow.follow(
+                    entry.index,
+                    &entry.command,
+                    |real| {
+                        *real = entry.after.clone();
+                        Cow::Borrowed(&entry.outcome)
+                    },
+                    decide,
+                );
+                let Some((_, outcome)) = followed else { return };
                 self.score.add_round(&shadow.simulated, &outcome, |node| recorded_sighting(&shadow.real, node));
                 self.score.rollback_round = shadow.tally().rollback_round();
             }
             (Cluster::Trace(cluster), Step::TraceRound { following }) => {
                 cluster.settle(following.as_ref(), self.rules, decide, &mut self.score);
             }
-            // The step does not belong to this run's kind of input.
+            // The step changes no score, or does not belong to this run's kind of input.
             _ => {}
         }
     }

@@ -15,6 +15,7 @@
 //! returns in the first round in which it is up after the ban. A claim that was paid in reality takes at most the
 //! points that the member has earned in the shadow, and is never an over-claim there.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::members::Member;
@@ -38,7 +39,7 @@ pub struct Shadow {
     /// `None` = the simulation uses the policies of the log, and only its rules differ.
     policy: Option<Digest>,
     pub(crate) rules: Rules,
-    /// The cluster's state.
+    /// The cluster's state. In a backtest, it has only the rows of [`State::copy_for_shadows`].
     pub(crate) real: State,
     pub(crate) simulated: State,
     tally: Tally,
@@ -178,6 +179,24 @@ impl<'a> SettledRound<'a> {
     }
 }
 
+impl State {
+    /// A cheap copy of the rows that a shadow reads of the real state.
+    pub(crate) fn copy_for_shadows(&self) -> Self {
+        let mut copy = Self {
+            meta: self.meta.clone(),
+            members: self.members.clone(),
+            queue: self.queue.clone(),
+            policies: self.policies.clone(),
+            attachments: self.attachments.clone(),
+            ..Self::default()
+        };
+        for slot in Slot::ALL {
+            copy.slot_mut(slot).row.clone_from(&self.slot(slot).row);
+        }
+        copy
+    }
+}
+
 impl Shadow {
     /// Starts a shadow from `state`, the cluster's state after any log entry. In the simulation, `policy` decides from
     /// the next settlement on. It takes over the active policy's memory under the same conditions as in a real
@@ -263,21 +282,26 @@ impl Shadow {
         command: &Command,
         decide: &mut Decide<'_>,
     ) -> Option<RoundDifference> {
-        self.follow(index, command, decide).map(|(difference, _)| difference)
+        let followed = self.follow(index, command, |real| Cow::Owned(real.replay(index, command)), decide);
+        followed.map(|(difference, _)| difference)
     }
 
-    /// Like [`Shadow::apply_entry`], but also returns the outcome of a simulated settlement.
-    pub(crate) fn follow(
+    /// Like [`Shadow::apply_entry`], but also returns the outcome of a simulated settlement. `advance_real` takes the real
+    /// state past the entry, and returns the real outcome.
+    pub(crate) fn follow<'a>(
         &mut self,
         index: LogIndex,
         command: &Command,
+        advance_real: impl FnOnce(&mut State) -> Cow<'a, Outcome>,
         decide: &mut Decide<'_>,
     ) -> Option<(RoundDifference, Outcome)> {
         if self.tally.stop.is_some() {
             return None;
         }
         let Command::Settle(settle) = command else {
-            self.apply_other(index, command);
+            let scheduled = Slot::ALL.map(|slot| self.real.slot(slot).row.scheduled);
+            let outcome = advance_real(&mut self.real);
+            self.apply_other(index, command, &outcome, scheduled);
             return None;
         };
 
@@ -287,7 +311,7 @@ impl Shadow {
         self.simulated.add_return_requests(&mut report, &self.real);
         let next = NextRound { index, report, now_ms: settle.now_ms, seed: self.real.meta.settled_digest };
 
-        let outcome = self.real.replay(index, command);
+        let outcome = advance_real(&mut self.real);
         let Some(real_round) = SettledRound::of(&outcome, &order) else {
             self.follow_rejection(index);
             return None;
@@ -295,11 +319,15 @@ impl Shadow {
         self.settle(next, settle, &real_round, decide)
     }
 
-    /// Applies a command other than a settlement to both states.
-    fn apply_other(&mut self, index: LogIndex, command: &Command) {
-        let scheduled = Slot::ALL.map(|slot| self.real.slot(slot).row.scheduled);
-
-        match (self.real.replay(index, command).reply, command) {
+    /// Simulates a command other than a settlement. `scheduled` has the real state's changes of policies before it.
+    fn apply_other(
+        &mut self,
+        index: LogIndex,
+        command: &Command,
+        real: &Outcome,
+        scheduled: [Option<ScheduledActivation>; Slot::ALL.len()],
+    ) {
+        match (&real.reply, command) {
             (Ok(_), Command::Claim(claim)) => match self.limit_claim(claim) {
                 Some(claim) => drop(self.simulated.apply_in(Mode::Simulated, index, &Command::Claim(claim))),
                 None => self.follow_rejection(index),

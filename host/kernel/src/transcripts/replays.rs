@@ -27,7 +27,9 @@ use crate::records::record_set::RecordSet;
 use crate::records::seal::Seal;
 use crate::records::tests::{key, submitted};
 use crate::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
+use crate::replay::backtest::{Recording, Run, Score};
 use crate::replay::shadow::{Shadow, StopReason};
+use crate::replay::simulation::Rules;
 use crate::round::cause;
 use crate::signed_requests::tests::{id, payload, sign, signed};
 use crate::supers::backup::RecordBackup;
@@ -84,6 +86,8 @@ struct Cluster {
     generator: CommandGenerator,
     /// One for each slot of rounds.
     shadows: [Shadow; 2],
+    /// A backtest that must simulate what the shadow of the ban slot does.
+    backtest: (Recording, Run),
     kinds: BTreeSet<&'static str>,
     accepted_kinds: BTreeSet<&'static str>,
 }
@@ -100,7 +104,8 @@ impl Cluster {
 
         let shadows = Slot::OF_ROUNDS.map(|slot| shadow_of_active(&world.state, slot));
         let generator = CommandGenerator(Random::new(seed));
-        Self { seed, world, generator, shadows, kinds: BTreeSet::new(), accepted_kinds: BTreeSet::new() }
+        let backtest = backtest_of_active(&world.state);
+        Self { seed, world, generator, shadows, backtest, kinds: BTreeSet::new(), accepted_kinds: BTreeSet::new() }
     }
 
     fn below(&mut self, bound: u64) -> u64 {
@@ -120,6 +125,9 @@ impl Cluster {
             .each_mut()
             .map(|shadow| shadow.apply_entry(index, &command, &mut |inputs| decide(state, inputs)));
 
+        let (recording, run) = &mut self.backtest;
+        run.advance(&recording.replay(index, command.clone()), &mut |inputs| decide(state, inputs));
+
         let kind = command.kind();
         let is_joint = matches!(command.operation(), Some(Operation::ActivateAll { .. }));
         let outcome = self.world.apply_quickly(command);
@@ -137,12 +145,18 @@ impl Cluster {
             assert_eq!(balances(&shadow.simulated), balances(state), "{place}");
 
             let Some(difference) = difference else { continue };
+            if shadow.slot() == Slot::Ban {
+                assert!(*self.backtest.1.state() == shadow.simulated, "{place}: the backtest differs from the shadow");
+            }
             assert!(shadow.real == *state, "{place}: the replayed state is not the cluster's");
             if let Some(stop) = tally.stop {
                 assert!(stop.reason == StopReason::Faults && difference.fault.is_some(), "{place}: {stop:?}");
             }
             if tally.stop.is_some() || state.slot(shadow.slot()).row.active != Some(shadow.policy()) {
                 *shadow = shadow_of_active(state, shadow.slot());
+                if shadow.slot() == Slot::Ban {
+                    self.backtest = backtest_of_active(state);
+                }
             }
         }
         outcome
@@ -358,6 +372,12 @@ impl Cluster {
 fn shadow_of_active(state: &State, slot: Slot) -> Shadow {
     let (digest, row) = state.active(slot).unwrap();
     Shadow::begin(state.clone(), slot, digest, row)
+}
+
+fn backtest_of_active(state: &State) -> (Recording, Run) {
+    let score = Score::new(STEPS.into(), 0);
+    let run = Run::on_history(state.clone(), state.active(Slot::Ban).unwrap(), Rules::default(), score);
+    (Recording::new(state.clone()), run)
 }
 
 /// Runs the native policies that `state` has stored.

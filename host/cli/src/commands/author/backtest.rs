@@ -163,9 +163,9 @@ impl Backtest {
         let mut unchecked_rounds = 0;
         let readings = policies.iter().flatten().flat_map(|policy| policy.row.description.readings());
         let mut rounds_without: BTreeMap<String, u64> = readings.map(|name| (name, 0)).collect();
-        let mut steps = history.by_ref().inspect(|step| {
-            if let Ok(Step::Entry(_, command)) = step
-                && let Command::Settle(settle) = &**command
+        let mut steps = history.steps(state.clone()).inspect(|step| {
+            if let Ok(Step::Entry(entry)) = step
+                && let Command::Settle(settle) = &entry.command
             {
                 unchecked_rounds += u64::from(settle.report.checks.is_none());
                 for (name, rounds) in &mut rounds_without {
@@ -174,6 +174,7 @@ impl Backtest {
             }
         });
         let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
+        drop(steps);
         note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
         for (name, rounds) in rounds_without.iter().filter(|(_, rounds)| **rounds > 0) {
             note(&format!(

@@ -152,6 +152,7 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
     world.settle(&SimulatedRound::default());
 
     let start = world.state.clone();
+    let mut recording = Recording::new(start.clone());
     let steps =
         [(Some("A"), 0), (Some(down_in_suspect_round), cause::LAG), (None, 0), (None, 0)].map(|(down, causes)| {
             world.now_ms += ROUND_MS;
@@ -159,7 +160,7 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
                 SimulatedRound { down: down.map(node).into_iter().collect(), causes, ..SimulatedRound::default() };
             let command = Command::Settle(Box::new(world.settlement(&round)));
             world.apply(command.clone());
-            Step::Entry(world.state.meta.applied, Box::new(command))
+            recording.replay(world.state.meta.applied, command)
         });
     (start, steps.into())
 }

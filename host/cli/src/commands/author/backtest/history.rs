@@ -5,7 +5,7 @@ use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::note;
-use kernel::replay::backtest::Step;
+use kernel::replay::backtest::{Recording, Step};
 use kernel::{Command, LogIndex, Settings, State};
 use store::{Excerpt, ExcerptPage, RoundFilter, StoreError};
 
@@ -16,7 +16,7 @@ const ATTEMPTS: usize = 20;
 /// The lowest priority.
 const NICENESS: i32 = 19;
 
-/// The selected part of history. After [`History::start_state`], it yields the steps of a run.
+/// The selected part of history. After [`History::start_state`], it yields its entries, or the steps of a run.
 pub struct History {
     api: ApiClient,
     excerpt: Excerpt,
@@ -114,13 +114,12 @@ impl History {
         self.position = entry.as_ref().map_or(self.excerpt.last_index, |(index, _)| *index);
         Ok(entry.filter(|(index, _)| *index <= self.excerpt.last_index))
     }
-}
 
-impl Iterator for History {
-    type Item = Result<Step, Failure>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        Some(self.next_entry().transpose()?.map(|(index, command)| Step::Entry(index, Box::new(command))))
+    /// The remaining entries, replayed on the state before them.
+    pub fn steps(&mut self, state: State) -> impl Iterator<Item = Result<Step, Failure>> {
+        let mut recording = Recording::new(state);
+        let entries = std::iter::from_fn(move || self.next_entry().transpose());
+        entries.map(move |entry| entry.map(|(index, command)| recording.replay(index, command)))
     }
 }
 

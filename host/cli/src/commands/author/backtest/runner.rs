@@ -22,6 +22,8 @@ use crate::progress_bar::progress_bar;
 const BATCH_ROUNDS: usize = 16;
 /// Most steps of any kind in a batch.
 const BATCH_STEPS: usize = 256;
+/// A batch ends at this number of copied members, which limits its memory.
+const BATCH_MEMBERS: usize = 100_000;
 
 /// How the runs are executed.
 pub struct Plan {
@@ -118,9 +120,11 @@ impl Job<'_> {
 fn next_batch(steps: &mut dyn Iterator<Item = Result<Step, Failure>>) -> Result<Vec<Step>, Failure> {
     let mut batch = Vec::new();
     let mut rounds = 0;
-    while rounds < BATCH_ROUNDS && batch.len() < BATCH_STEPS {
+    let mut members = 0;
+    while rounds < BATCH_ROUNDS && members < BATCH_MEMBERS && batch.len() < BATCH_STEPS {
         let Some(step) = steps.next().transpose()? else { break };
         rounds += usize::from(step.is_round());
+        members += step.copied_members();
         batch.push(step);
     }
     Ok(batch)
@@ -148,8 +152,8 @@ fn advance(run: &mut Run, step: &Step, library: &Library) -> Result<(), Failure>
 
 /// The purpose of the call of a slot's active policy. The rounds of a trace have no recorded answers.
 fn purpose(step: &Step, state: &State, slot: Slot) -> Purpose {
-    let Step::Entry(_, command) = step else { return Purpose::Simulation };
-    let Command::Settle(settle) = &**command else { return Purpose::Simulation };
+    let Step::Entry(entry) = step else { return Purpose::Simulation };
+    let Command::Settle(settle) = &entry.command else { return Purpose::Simulation };
 
     let active = state.slot(slot).row.active;
     if slot == Slot::Ban {

@@ -10,7 +10,7 @@ use crate::members::list::key_of;
 use crate::members::list::rows::{InputRow, prepare};
 use crate::policies::PolicyRow;
 use crate::policies::interface::Slot;
-use crate::replay::backtest::{Run, Score, Step};
+use crate::replay::backtest::{Recording, Run, Score};
 use crate::replay::shadow::Shadow;
 use crate::replay::simulation::Rules;
 use crate::transcripts::world::{World, policy};
@@ -130,9 +130,10 @@ fn a_backtest_of_a_stricter_policy_bans_a_listed_member_sooner() {
     let (cluster, first_sync) = Cluster::with_list();
     let score_of = |ban: &str| {
         let (start, entries) = cluster.history_from(first_sync);
+        let mut recording = Recording::new(start.clone());
         let mut run = Run::on_history(start, (policy(ban), &policy_row(ban)), Rules::default(), Score::new(13, 10_000));
         for (index, command) in entries {
-            run.advance(&Step::Entry(index, Box::new(command.clone())), &mut |inputs| decide(inputs, ban, REWARD));
+            run.advance(&recording.replay(index, command.clone()), &mut |inputs| decide(inputs, ban, REWARD));
         }
         run.score().total()
     };
