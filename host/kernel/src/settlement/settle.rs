@@ -71,6 +71,16 @@ impl State {
         Ok(Reply::Settled { round: settle.round })
     }
 
+    /// Ends a round for the cluster's time, policies and settings alone. The members stay as they are, so the state is
+    /// no longer that of the cluster.
+    pub(crate) fn settle_without_members(&mut self, settle: &Settle, effects: &mut Effects) {
+        self.meta.settled_ms = self.advance_time_unchecked(settle.now_ms);
+        self.meta.settled = settle.round;
+        self.drop_stale_policies(settle.round, effects);
+        self.activate_scheduled_changes(settle.round.next(), effects);
+        self.meta.applied = effects.index;
+    }
+
     /// Checks that the settlement is for the next round, was made with the active policies and settings, and fits the
     /// queue.
     fn check_settlement(&self, settle: &Settle) -> Result<(), Rejection> {

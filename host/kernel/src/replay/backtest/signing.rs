@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::policies::interface::{Fault, FaultKind, Policy};
+use crate::policies::interface::{Fault, FaultKind, Policy, Tariff};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
 use crate::records::review::{RecordFault, Review, evaluate_batch, verdicts};
-use crate::{Command, Digest, Effects, LogIndex, NodeId, RowWrite, State};
+use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
 const MAX_EXAMPLES: usize = 1_000;
@@ -24,9 +24,40 @@ pub struct PastBatch {
     pub verdicts: Vec<Verdict>,
 }
 
+/// History cannot be followed without settling its members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NeedsMembers;
+
 impl PastBatch {
+    /// Like [`PastBatch::replay`], but settles no members, for policies that do not read the facts about authors.
+    ///
+    /// This assumes that each settlement was accepted, and that each author could pay the fee. A wrong assumption
+    /// shows: the round is settled again, or the validators' signatures do not fit the batch.
+    pub fn replay_without_members(
+        state: &mut State,
+        index: LogIndex,
+        command: &Command,
+    ) -> Result<Option<Self>, NeedsMembers> {
+        if let Command::Settle(settle) = command {
+            if settle.round != state.meta.settled.next() {
+                return Err(NeedsMembers);
+            }
+            state.settle_without_members(settle, &mut Effects::new(index, Mode::Replayed));
+            return Ok(None);
+        }
+
+        state.meta.tariff = Tariff { record_fee: 0, record_fee_kib: 0, ..state.meta.tariff };
+        let (batch, is_accepted) = Self::apply(state, index, command);
+        if matches!(command, Command::Seal(_)) && !is_accepted { Err(NeedsMembers) } else { Ok(batch) }
+    }
+
     /// Applies an entry of history. Returns the batch that it sealed, if any.
     pub fn replay(state: &mut State, index: LogIndex, command: &Command) -> Option<Self> {
+        Self::apply(state, index, command).0
+    }
+
+    /// Also returns whether the command was accepted.
+    fn apply(state: &mut State, index: LogIndex, command: &Command) -> (Option<Self>, bool) {
         // History from below feature level 8 has no facts about authors, so the backtest derives them.
         for batch in state.record_index.pending.clone() {
             state.complete_author_facts(batch, &mut Effects::default());
@@ -37,12 +68,12 @@ impl PastBatch {
         let contents = sealed_number.and_then(|number| state.contents.get(&number).cloned());
         let outcome = state.replay(index, command);
 
-        let sealed_number = sealed_number?;
-        let batch = outcome.writes.into_iter().find_map(|write| {
+        let past = outcome.writes.into_iter().find_map(|write| {
             let RowWrite::Batch(number, batch) = write else { return None };
-            batch.filter(|_| number == sealed_number)
-        })?;
-        Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents? })
+            let batch = batch.filter(|_| Some(number) == sealed_number)?;
+            Some(Self { verdicts: batch.sealed.as_ref()?.verdicts(), batch, contents: contents.clone()? })
+        });
+        (past, outcome.reply.is_ok())
     }
 
     /// The verdicts of a policy, as a validator derives them, and its first fault.

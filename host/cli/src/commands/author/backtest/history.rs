@@ -90,6 +90,7 @@ impl History {
 
         let mut state = self.excerpt.state().map_err(|error| unreadable(&error))?;
         self.position = state.meta.applied;
+        self.page = ExcerptPage::default();
         while state.meta.settled.next() < self.excerpt.first_round {
             let (index, command) = self.next_entry()?.ok_or_else(no_rounds)?;
             state.replay(index, &command);

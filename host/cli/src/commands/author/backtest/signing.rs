@@ -7,7 +7,7 @@ use commands::failure::Failure;
 use commands::text::NONE;
 use kernel::records::certificate::Verdict;
 use kernel::records::review::RecordFault;
-use kernel::replay::backtest::signing::{PastBatch, SigningScore, VerdictCounts};
+use kernel::replay::backtest::signing::{NeedsMembers, PastBatch, SigningScore, VerdictCounts};
 use kernel::{NodeId, State};
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ pub struct SigningReport {
 
 pub fn run(
     mut history: History,
-    mut state: State,
+    state: State,
     policies: Vec<Option<Candidate>>,
     threads: Option<NonZeroUsize>,
 ) -> Result<SigningReport, Failure> {
@@ -45,21 +45,51 @@ pub fn run(
         config_notes: Vec::new(),
     };
 
-    let bar = progress_bar("rounds", history.rounds());
-    let mut batches = Vec::new();
-    while let Some((index, command)) = history.next_entry()? {
-        batches.extend(PastBatch::replay(&mut state, index, &command));
-        if batches.len() == BATCHES {
-            report.add(&std::mem::take(&mut batches), threads)?;
-        }
-        bar.set_position(state.meta.settled.0.saturating_sub(first));
+    // Settling the members takes most of the time, and only the facts about authors need it.
+    let mut candidates = report.policies.iter().filter_map(|(policy, _)| policy.as_ref());
+    let reads_authors = candidates.any(|policy| policy.row.description.reads_authors);
+    if !report.score(&mut history, state, reads_authors, threads)? {
+        let state = history.start_state()?;
+        report.score(&mut history, state, true, threads)?;
     }
-
-    report.add(&batches, threads)?;
     Ok(report)
 }
 
 impl SigningReport {
+    /// Scores all batches after `state`. Returns `false` if that fails because it does not settle the members.
+    fn score(
+        &mut self,
+        history: &mut History,
+        mut state: State,
+        settles_members: bool,
+        threads: Option<NonZeroUsize>,
+    ) -> Result<bool, Failure> {
+        for (_, score) in &mut self.policies {
+            *score = SigningScore::default();
+        }
+
+        let bar = progress_bar("rounds", history.rounds());
+        let mut batches = Vec::new();
+        while let Some((index, command)) = history.next_entry()? {
+            if settles_members {
+                batches.extend(PastBatch::replay(&mut state, index, &command));
+            } else {
+                match PastBatch::replay_without_members(&mut state, index, &command) {
+                    Ok(batch) => batches.extend(batch),
+                    Err(NeedsMembers) => return Ok(false),
+                }
+            }
+
+            if batches.len() == BATCHES {
+                self.add(&std::mem::take(&mut batches), threads)?;
+            }
+            bar.set_position(state.meta.settled.0.saturating_sub(history.first_round()));
+        }
+
+        self.add(&batches, threads)?;
+        Ok(true)
+    }
+
     fn add(&mut self, batches: &[PastBatch], threads: Option<NonZeroUsize>) -> Result<(), Failure> {
         let mut results: Vec<Vec<(Vec<Verdict>, Option<RecordFault>)>> = vec![Vec::new(); batches.len()];
         in_parallel(batches.iter().zip(&mut results).collect(), threads, |(batch, result)| {

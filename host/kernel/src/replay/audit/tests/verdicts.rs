@@ -8,7 +8,7 @@ use crate::records::order::{Order, SubmittedRecord};
 use crate::records::record::Record;
 use crate::records::seal::Seal;
 use crate::records::validators::PolicyReadiness;
-use crate::replay::backtest::signing::PastBatch;
+use crate::replay::backtest::signing::{NeedsMembers, PastBatch};
 
 impl Cluster {
     fn activate_signing(&mut self, name: &str) {
@@ -140,4 +140,37 @@ fn records_keep_the_basis_of_the_pool() {
 
     cluster.rounds(1, "ssss");
     assert!(!PoolBasis::of(&cluster.state).matches(&basis));
+}
+
+/// The state after history without settled members, and the number of its sealed batches.
+fn replay_without_members(cluster: &Cluster) -> Result<(State, usize), NeedsMembers> {
+    let mut state = State::default();
+    let mut batches = 0;
+    for (command, after) in &cluster.log {
+        batches += usize::from(PastBatch::replay_without_members(&mut state, after.meta.applied, command)?.is_some());
+    }
+    Ok((state, batches))
+}
+
+#[test]
+fn batches_are_replayed_without_members_until_history_differs() {
+    let mut cluster = Cluster::with_batches(FeatureLevel::NEWEST, "sign");
+    cluster.rounds(2, "ssss");
+    cluster.order_record();
+    for batch in [3, 1, 4] {
+        cluster.accept(cluster.seal_of(batch, 0, 3));
+    }
+
+    let (state, batches) = replay_without_members(&cluster).unwrap();
+    assert_eq!((batches, &state.batches), (3, &cluster.state.batches));
+    assert!(state.members.values().all(|member| member.hot.age == 0));
+
+    let mut unsigned = cluster.clone();
+    assert!(!unsigned.apply(unsigned.seal_of(2, 0, 1)));
+    assert_eq!(replay_without_members(&unsigned).err(), Some(NeedsMembers));
+
+    let stale = Settle { settings_version: 99, ..cluster.decide("ssss") };
+    assert!(!cluster.apply(Command::Settle(Box::new(stale))));
+    cluster.rounds(1, "ssss");
+    assert_eq!(replay_without_members(&cluster).err(), Some(NeedsMembers));
 }
