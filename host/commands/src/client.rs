@@ -1,6 +1,7 @@
 //! The client for the REST API, over TCP, TLS or the admin socket. A JSON answer has a size limit.
 //! Requests and answers may take any time, but data must keep moving.
 
+mod batches;
 mod body;
 mod change;
 mod connection;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use api::problem::Code;
 use api::view::{Status, to_json};
+pub(crate) use batches::key_batches;
 use body::{RequestBody, form};
 pub use change::is_outcome_unknown;
 use change::no_answer;

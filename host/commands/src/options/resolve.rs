@@ -14,14 +14,12 @@ use kernel::{Digest, IdPrefix, NodeId, ParseIdError, nearest};
 use serde_json::Value;
 
 use crate::client::pages::List;
-use crate::client::{ApiClient, is_bad_request, query_text};
+use crate::client::{ApiClient, is_bad_request, key_batches, query_text};
 use crate::failure::Failure;
 use crate::text::field;
 
 /// Maximum number of matches that are listed when a name is ambiguous.
 const MAX_LISTED: usize = 20;
-/// Names that one request looks up. More could exceed the length of URLs that proxies accept.
-const NAMES_PER_REQUEST: usize = 50;
 /// The `cause` of a failure if no node has a name.
 const UNKNOWN_NAME: &str = "unknown_name";
 
@@ -49,6 +47,15 @@ impl<'a> NodeName<'a> {
         let has_prefix = self.prefix.as_ref().is_some_and(|prefix| key.starts_with(prefix.digits()));
         // Names are in lower case, but spreadsheet programs capitalise words. A node may have no name.
         has_prefix || name.is_some_and(|name| !name.is_empty() && name.eq_ignore_ascii_case(self.name))
+    }
+
+    /// The node that has this name, key or listed URL; `None` if none or several have it.
+    fn only_match<'b>(&self, nodes: &'b [NodeView]) -> Option<&'b NodeView> {
+        let mut matches = nodes.iter().filter(|view| {
+            let has_url = view.list.is_some() && view.endpoint.as_deref() == Some(self.name);
+            has_url || self.is_name_of(&view.node, view.name.as_deref())
+        });
+        matches.next().filter(|_| matches.next().is_none())
     }
 }
 
@@ -104,33 +111,63 @@ pub fn node<'a>(api: &'a ApiClient, text: &'a str) -> BoxFuture<'a, Result<NodeI
 /// Finds several nodes as [`node`] does, with few requests. Each node is returned once, and an unknown one is an error.
 pub fn nodes<'a>(api: &'a ApiClient, texts: &'a [String]) -> BoxFuture<'a, Result<Vec<NodeView>, Failure>> {
     Box::pin(async move {
+        let lookup = Lookup::search(api, texts.iter().cloned().collect()).await?;
+
         let mut found = BTreeMap::new();
-        for texts in texts.chunks(NAMES_PER_REQUEST) {
-            let keys: Vec<String> = texts.iter().map(|text| query_text(&NodeName::new(text).as_stored())).collect();
-            let selection = List::new(api, "/v1/nodes", "nodes").with(&format!("&keys={}", keys.join(",")));
+        for text in texts {
+            let view: NodeView = match lookup.0.get(text) {
+                Some(view) => view.clone(),
+                None => {
+                    let key = node(api, text).await?;
+                    api.read(&format!("/v1/nodes/{key}")).await?
+                }
+            };
+            found.insert(view.node.to_string(), view);
+        }
+        Ok(found.into_values().collect())
+    })
+}
+
+/// The nodes of many texts, read with few requests. It has the texts that match exactly one node.
+pub struct Lookup(BTreeMap<String, NodeView>);
+
+impl Lookup {
+    /// Prepares [`Self::node`] for these texts.
+    pub async fn of(api: &ApiClient, mut texts: BTreeSet<String>) -> Result<Self, Failure> {
+        texts.retain(|text| NodeId::parse(text).is_err());
+        Self::search(api, texts).await
+    }
+
+    /// Like [`node`], which is asked only about a text that is unknown or ambiguous.
+    pub async fn node(&self, api: &ApiClient, text: &str) -> Result<NodeId, Failure> {
+        match self.0.get(text) {
+            Some(view) => known_key(&view.node),
+            None => node(api, text).await,
+        }
+    }
+
+    async fn search(api: &ApiClient, texts: BTreeSet<String>) -> Result<Self, Failure> {
+        let texts = Vec::from_iter(texts);
+        let batches = key_batches(&texts, |text| NodeName::new(text).as_stored());
+
+        let mut found = BTreeMap::new();
+        for (batch, keys) in batches {
+            let selection = List::new(api, "/v1/nodes", "nodes").with(&format!("&{keys}"));
             let candidates = match selection.read_all::<NodeView>().await {
                 Ok((candidates, _)) => candidates,
-                // The search for single nodes below names the invalid text.
+                // The search for a single node names the invalid text.
                 Err(failure) if is_bad_request(&failure) => Vec::new(),
                 Err(failure) => return Err(failure),
             };
 
-            for text in texts {
-                let wanted = NodeName::new(text);
-                let is_wanted = |view: &&NodeView| wanted.is_name_of(&view.node, view.name.as_deref());
-                let matches: Vec<&NodeView> = candidates.iter().filter(is_wanted).collect();
-                let view: NodeView = match matches.as_slice() {
-                    [view] => (*view).clone(),
-                    _ => {
-                        let key = node(api, text).await?;
-                        api.read(&format!("/v1/nodes/{key}")).await?
-                    }
-                };
-                found.insert(view.node.to_string(), view);
+            for text in batch {
+                if let Some(view) = NodeName::new(text).only_match(&candidates) {
+                    found.insert(text.clone(), view.clone());
+                }
             }
         }
-        Ok(found.into_values().collect())
-    })
+        Ok(Self(found))
+    }
 }
 
 /// Asks for the node itself. The error then says whether a private network hides it.
@@ -272,13 +309,33 @@ mod tests {
     #[tokio::test]
     async fn several_names_are_found_with_one_request() {
         let api = crate::client::pages::tests::serve(|target| {
-            assert!(target.contains("&keys=home-7,twin,home-7"), "{target}");
+            assert!(target.contains("&keys=home-7,home-7,twin"), "{target}");
             let view =
                 |key: &str, name: &str| NodeView { node: key.into(), name: Some(name.into()), ..NodeView::default() };
             serde_json::json!({ "nodes": [view(A, "home-7"), view(B, "twin")] })
         });
         let found = nodes(&api, &["Home-7", "twin", "home-7"].map(String::from)).await.unwrap();
         assert_eq!(found.into_iter().map(|view| view.node).collect::<Vec<_>>(), [B, A]);
+    }
+
+    #[tokio::test]
+    async fn a_lookup_sends_one_request_for_a_hundred_names_and_none_for_keys() {
+        use std::sync::atomic::{AtomicUsize, Ordering};
+        static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+
+        let api = crate::client::pages::tests::serve(|target| {
+            REQUESTS.fetch_add(1, Ordering::SeqCst);
+            let names = target.split(['?', '&']).find_map(|pair| pair.strip_prefix("keys=")).unwrap().split(',');
+            let view = |name: &str| NodeView { node: A.into(), name: Some(name.into()), ..NodeView::default() };
+            serde_json::json!({ "nodes": names.map(view).collect::<Vec<_>>() })
+        });
+        let texts: BTreeSet<String> = (0..300).map(|number| format!("home-{number}")).chain([A.to_owned()]).collect();
+
+        let lookup = Lookup::of(&api, texts.clone()).await.unwrap();
+        for text in &texts {
+            assert_eq!(lookup.node(&api, text).await.unwrap().to_string(), A);
+        }
+        assert_eq!(REQUESTS.load(Ordering::SeqCst), 3);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
-use commands::options::resolve;
+use commands::options::resolve::Lookup;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
 use file::Line;
@@ -79,13 +79,14 @@ impl Compensate {
         }
 
         let api = self.connection.operator_api()?;
+        let nodes = Lookup::of(&api, lines.iter().map(|line| line.node.clone()).collect()).await?;
         if self.dry_run {
-            return self.show(&api, &lines).await;
+            return self.show(&api, &nodes, &lines).await;
         }
 
         let mut payments = Vec::with_capacity(lines.len());
         for line in &lines {
-            payments.push(payment(&api, line).await.map_err(|failure| failure.at(self.location(line)))?);
+            payments.push(payment(&api, &nodes, line).await.map_err(|failure| failure.at(self.location(line)))?);
         }
 
         let repeated = if self.again {
@@ -192,12 +193,12 @@ impl Compensate {
     }
 
     /// Shows what would be paid, and all lines that would be refused.
-    async fn show(&self, api: &ApiClient, lines: &[Line]) -> Result<(), Failure> {
+    async fn show(&self, api: &ApiClient, nodes: &Lookup, lines: &[Line]) -> Result<(), Failure> {
         let mut payments = Vec::new();
         let mut shown = Vec::new();
         let mut refused = Vec::new();
         for line in lines {
-            match payment(api, line).await {
+            match payment(api, nodes, line).await {
                 Ok(payment) => {
                     payments.push(payment);
                     shown.push(line);
@@ -325,8 +326,8 @@ impl<'a> Row<'a> {
 }
 
 /// A line for the API, with the key of its node.
-async fn payment(api: &ApiClient, line: &Line) -> Result<Compensation, Failure> {
-    let node = resolve::node(api, &line.node).await?;
+async fn payment(api: &ApiClient, nodes: &Lookup, line: &Line) -> Result<Compensation, Failure> {
+    let node = nodes.node(api, &line.node).await?;
     Ok(Compensation { node, points: Points(line.points), round: RoundId(line.round), reason: line.reason.clone() })
 }
 

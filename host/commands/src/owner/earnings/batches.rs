@@ -7,28 +7,12 @@ use api::view::{Earnings, EarningsPeriod, Payment};
 use kernel::base::text::trim_copied;
 use kernel::points::amounts::Decimals;
 
-use crate::client::{ApiClient, query_text};
+use crate::client::{ApiClient, key_batches};
 use crate::failure::Failure;
-
-/// Maximum number of nodes in one request.
-const MAX_NODES: usize = 100;
-/// Maximum length of their names: that of as many keys with commas. By default, nginx accepts a request line of 8 KiB.
-const MAX_BYTES: usize = MAX_NODES * 65;
 
 /// The parameter `keys` of each request that these names need.
 pub fn selections(names: &[String]) -> Vec<String> {
-    let mut batches: Vec<Vec<String>> = Vec::new();
-    for name in names.iter().map(|name| query_text(trim_copied(name))) {
-        let has_space = |batch: &[String]| {
-            let bytes: usize = batch.iter().map(|earlier| earlier.len() + 1).sum();
-            batch.len() < MAX_NODES && bytes + name.len() <= MAX_BYTES
-        };
-        match batches.last_mut() {
-            Some(batch) if has_space(batch) => batch.push(name),
-            Some(_) | None => batches.push(vec![name]),
-        }
-    }
-    batches.iter().map(|batch| format!("keys={}", batch.join(","))).collect()
+    key_batches(names, |name| trim_copied(name).into()).into_iter().map(|(_, keys)| keys).collect()
 }
 
 /// The answer that one request for all [`selections`] would get. `query` has the other parameters, each as `&name=value`.
