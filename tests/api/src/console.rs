@@ -126,4 +126,10 @@ async fn the_table_has_the_uptimes_of_the_daily_bars_also_after_an_excused_outag
         assert_eq!(uptimes[&node], rig.read(&format!("/v1/nodes/{node}/days")).await["total"]["percent"]);
         assert_eq!(uptimes[&node].as_f64().unwrap() < 100.0, number < 5, "follower-{number}");
     }
+
+    let [second, fifth, stranger] = [2, 5, 50].map(|number| key(number).id().to_string());
+    let named = rig.read(&format!("/v1/page/uptimes?keys={second},{fifth},{stranger}")).await["uptimes"].take();
+    assert_eq!(named.as_object().unwrap().len(), 2);
+    assert_eq!([&named[&second], &named[&fifth]], [&uptimes[&second], &uptimes[&fifth]]);
+    assert_eq!(rig.get("/v1/page/uptimes?keys=follower-1").await.code(), "bad_query");
 }

@@ -28,6 +28,9 @@ fn last_events_of_some_kinds_are_shown() {
     wait_for_rounds(&site.api, 3);
     let shown = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "settings", "--limit", "1"]);
     assert!(shown.lines().count() == 1 && shown.contains("→ 900"), "{shown}");
+
+    let rounds = run_ok(folder.path(), &["events", "--api", &site.api, "--kinds", "round", "--limit", "2"]);
+    assert_eq!(rounds.lines().count(), 2, "{rounds}");
 }
 
 #[test]

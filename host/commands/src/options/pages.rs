@@ -1,16 +1,16 @@
 //! The options `--limit`, `--after` and `--before`, and how every command shows a list.
 //!
-//! Without `--limit`, JSON and pipes get all items. A table that lacks items says how many there are.
+//! Without `--limit`, JSON and pipes get all items. A table that lacks items says how to get them.
 
 mod printer;
 
 use clap::Args;
 use printer::Printer;
-use rest::paging::MAX_PAGE_ITEMS;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
 use super::output::{Format, OutputOptions};
+use crate::client::decode;
 use crate::client::pages::{List, Page, Position};
 use crate::failure::Failure;
 use crate::text::note;
@@ -83,12 +83,36 @@ pub struct Shown {
     pub count: usize,
     /// The fields beside the items, as if all had been on one page.
     pub fields: Map<String, Value>,
+    /// The order of a table, if the options did not choose it.
+    order: Option<&'static str>,
 }
 
 impl Shown {
     /// Whether the list has no other items.
     pub fn is_whole(&self) -> bool {
         ["next", "previous"].iter().all(|link| self.fields.get(*link).is_none_or(Value::is_null))
+    }
+
+    /// Says how a shortened list goes on, and how long it is if the node knows that. History has no total.
+    pub(crate) fn print_notes(&self) {
+        if let Some(total) = self.fields.get("total").and_then(Value::as_u64).filter(|_| !self.is_whole()) {
+            note_shortened(self.count, &total);
+        }
+
+        let sort = self.order.map(|order| format!(" --sort {order}")).unwrap_or_default();
+        if let Some(next) = self.fields.get("next").and_then(Value::as_str) {
+            note(&format!("there is more: add{sort} --after {next}"));
+        }
+        if let Some(previous) = self.fields.get("previous").and_then(Value::as_str) {
+            note(&format!("there are earlier entries: add --before {previous}"));
+        }
+
+        if let Some(end) = self.fields.get("ends_at").and_then(Value::as_str) {
+            note(&format!(
+                "--after is beyond the end of this list ({end}): the cluster was restored from a backup, or this node is \
+                 behind"
+            ));
+        }
     }
 }
 
@@ -108,26 +132,49 @@ impl PageOptions {
         mut table: impl FnMut(&T) -> String + Send,
     ) -> Result<Shown, Failure> {
         let mut from_json = |json: &str| serde_json::from_str(json).map(|page| table(&page));
-        Box::pin(self.show_with(listing, &mut from_json)).await
+        let is_table = listing.output.output == Format::Table;
+
+        let shown = Box::pin(self.show_with(listing, &mut from_json)).await?;
+        if is_table {
+            shown.print_notes();
+        }
+        Ok(shown)
+    }
+
+    /// Reads the items of a table that needs further requests. The caller prints it, and then [`Shown::print_notes`].
+    pub(crate) async fn read_rows<T: DeserializeOwned + Send>(
+        &self,
+        listing: Listing<'_>,
+    ) -> Result<(Vec<T>, Shown), Failure> {
+        let (list, order, limit) = self.select(&listing);
+        let mut rows: Vec<T> = Vec::new();
+        let mut fields = None;
+        let mut add = |page: Page| {
+            rows.append(&mut decode(&page.items.into())?);
+            printer::merge(&mut fields, page.fields);
+            Ok(())
+        };
+        list.read(&self.position(), limit, &mut add).await?;
+
+        let shown = Shown { count: rows.len(), fields: fields.unwrap_or_default(), order };
+        Ok((rows, shown))
+    }
+
+    /// The list in the order in which it is shown, that order if it is the table's own, and the number of items to read.
+    fn select<'a>(&self, listing: &Listing<'a>) -> (List<'a>, Option<&'static str>, Option<usize>) {
+        let is_table = listing.output.output == Format::Table;
+        let order = listing.table_order.filter(|_| is_table && self.position() == Position::Default);
+        let list = if order.is_some() { listing.list.clone().sorted(order) } else { listing.list.clone() };
+        (list, order, listing.output.limit(self.limit, listing.terminal_rows))
     }
 
     async fn show_with(&self, listing: Listing<'_>, table: &mut printer::Table<'_>) -> Result<Shown, Failure> {
-        let Listing { list, output, terminal_rows, table_order, more_fields } = listing;
-        let position = self.position();
-        let limit = output.limit(self.limit, terminal_rows);
-        let is_table = output.output == Format::Table;
-
-        let order = table_order.filter(|_| is_table && position == Position::Default);
-        let list = if order.is_some() { list.sorted(order) } else { list };
+        let (list, order, limit) = self.select(&listing);
+        let is_table = listing.output.output == Format::Table;
 
         let mut printer = Printer::new(list.field, is_table.then_some(table));
-        list.read(&position, limit, &mut |page| printer.add(page)).await?;
-
-        let shown = printer.finish(more_fields)?;
-        if is_table {
-            print_notes(&list, order, &shown).await?;
-        }
-        Ok(shown)
+        list.read(&self.position(), limit, &mut |page| printer.add(page)).await?;
+        Ok(Shown { order, ..printer.finish(listing.more_fields)? })
     }
 }
 
@@ -151,46 +198,6 @@ pub(crate) async fn print_selection(
     printer.finish(fields).map(drop)
 }
 
-/// Says how long a shortened list is, and how to go on.
-async fn print_notes(list: &List<'_>, order: Option<&str>, shown: &Shown) -> Result<(), Failure> {
-    let links = Page { items: Vec::new(), fields: shown.fields.clone() };
-    if !shown.is_whole() {
-        note_shortened(shown.count, &total_text(list, &links, shown.count).await?);
-    }
-
-    let sort = order.map(|order| format!(" --sort {order}")).unwrap_or_default();
-    if let Some(Position::After(next)) = links.next() {
-        note(&format!("there is more: add{sort} --after {next}"));
-    }
-    if let Some(Position::Before(previous)) = links.previous() {
-        note(&format!("there are earlier entries: add --before {previous}"));
-    }
-
-    if let Some(end) = shown.fields.get("ends_at").and_then(Value::as_str) {
-        note(&format!(
-            "--after is beyond the end of this list ({end}): the cluster was restored from a backup, or this node is \
-             behind"
-        ));
-    }
-    Ok(())
-}
-
 pub(crate) fn note_shortened(shown: usize, total: &dyn std::fmt::Display) {
     note(&format!("showing {shown} of {total}"));
-}
-
-/// History has no total, and counting all of it could take minutes. So this counts one more page in each direction.
-async fn total_text(list: &List<'_>, links: &Page, shown: usize) -> Result<String, Failure> {
-    if let Some(total) = links.fields.get("total").and_then(Value::as_u64) {
-        return Ok(total.to_string());
-    }
-
-    let mut total = shown;
-    let mut is_exact = true;
-    for position in [links.next(), links.previous()].into_iter().flatten() {
-        let page = list.page(&position, MAX_PAGE_ITEMS.into()).await?;
-        total += page.items.len();
-        is_exact &= if matches!(position, Position::After(_)) { page.next() } else { page.previous() }.is_none();
-    }
-    Ok(if is_exact { total.to_string() } else { format!("at least {total}") })
 }

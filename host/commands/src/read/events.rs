@@ -14,7 +14,6 @@ use crate::block_on;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::output::Format;
-use crate::options::pages::note_shortened;
 use crate::stream::{Event, EventReader, LiveStream};
 use crate::text::{note, print_part};
 
@@ -64,9 +63,9 @@ impl Watch {
         let output = self.source.output;
         let limit = output.limit(self.limit.map(usize::from), RECENT);
 
-        // A table reads all events, to say how many there are.
+        // A table reads one more event than it shows, to learn whether there are earlier ones.
         let is_table = output.output == Format::Table;
-        let route = self.route(limit.filter(|_| !is_table).unwrap_or(STORED_EVENTS));
+        let route = self.route(limit.map_or(STORED_EVENTS, |limit| STORED_EVENTS.min(limit + usize::from(is_table))));
         let mut reader = EventReader::new(api.stored_events(&route, None).await?);
 
         let mut lines = Vec::new();
@@ -78,7 +77,7 @@ impl Watch {
         let left_out = lines.len().saturating_sub(limit.unwrap_or(usize::MAX));
         lines.iter().skip(left_out).try_for_each(|line| print_part(line))?;
         if left_out > 0 {
-            note_shortened(lines.len() - left_out, &lines.len());
+            note("there are earlier events: a higher --limit shows them");
         }
         if is_table && lines.is_empty() {
             note("no events since the node started");

@@ -4,7 +4,7 @@ mod remove;
 mod set;
 mod text;
 
-use api::view::{self, NodeState, StateFilter, UptimeShare};
+use api::view::{self, NodeState, NodeView, StateFilter, UptimeShare};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
 use kernel::members::labels::LabelFilter;
@@ -18,15 +18,17 @@ pub use text::{node_text, nodes_text};
 
 use crate::block_on;
 use crate::client::pages::List;
-use crate::client::query_parameters;
+use crate::client::{ApiClient, key_batches, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::pages::{Listing, PageOptions};
 use crate::options::source::ReadOptions;
-use crate::text::note;
+use crate::text::{note, print_part};
 
 /// A table with more nodes than one can count at a glance ends with their number.
 const COUNTABLE_NODES: usize = 20;
+/// A longer table reads all uptimes with one request, instead of naming its nodes in many.
+const NAMED_UPTIMES: usize = 1_000;
 
 /// Show the nodes, or one of them with its strikes and checks
 #[derive(Debug, Args)]
@@ -144,30 +146,32 @@ impl Nodes {
     async fn list(&self) -> Result<(), Failure> {
         let api = self.source.api()?;
         let output = self.source.output();
-        let is_table = output.output == Format::Table;
-
-        let answer = if is_table { api.read_if_offered::<Uptimes>("/v1/page/uptimes").await } else { Ok(None) };
-        let uptimes = answer.as_ref().ok().and_then(Option::as_ref);
 
         // Nodes that left long ago must not hide the connected ones.
         let order = if self.open.is_some() { "name" } else { "connected_first" };
         let sort = self.sort.as_deref();
         let listing =
             Listing::new(List::new(&api, "/v1/nodes", "nodes").with(&self.filters()), output).sorted(sort, order);
-        let shown = self.page.show(listing, |page: &view::Nodes| sorted_nodes_text(&page.nodes, uptimes, sort)).await?;
+        if output.output == Format::Json {
+            return self.page.show(listing, |page: &view::Nodes| nodes_text(&page.nodes)).await.map(drop);
+        }
 
-        if is_table && shown.is_whole() && shown.count > COUNTABLE_NODES {
+        let (nodes, shown) = self.page.read_rows::<NodeView>(listing).await?;
+        let answer = read_uptimes(&api, &nodes).await;
+        print_part(&sorted_nodes_text(&nodes, answer.as_ref().ok().and_then(Option::as_ref), sort))?;
+        shown.print_notes();
+
+        if shown.is_whole() && shown.count > COUNTABLE_NODES {
             note(&format!("{} nodes", shown.count));
         }
-        if is_table
-            && shown.count == 0
+        if shown.count == 0
             && let Some(name) = self.name.as_ref().filter(|name| !name.contains('*'))
         {
             note(&format!("to find a part of a name, use `--name '*{name}*'`"));
         }
 
         // A dead follower is soon `banned`, so this state alone can look like good news.
-        if is_table && self.state.as_deref().and_then(StateFilter::parse) == Some(StateFilter::Is(NodeState::Down)) {
+        if self.state.as_deref().and_then(StateFilter::parse) == Some(StateFilter::Is(NodeState::Down)) {
             note("nodes that are banned or absent have other states; `--state not_up` shows all that do not serve");
         }
         if let Err(failure) = answer {
@@ -175,6 +179,22 @@ impl Nodes {
         }
         Ok(())
     }
+}
+
+/// The uptimes of the nodes in a table; `None` if the node offers none to this client.
+async fn read_uptimes(api: &ApiClient, nodes: &[NodeView]) -> Result<Option<Uptimes>, Failure> {
+    const ROUTE: &str = "/v1/page/uptimes";
+    if nodes.len() > NAMED_UPTIMES {
+        return api.read_if_offered(ROUTE).await;
+    }
+
+    let batches = key_batches(nodes, |node| node.node.to_string());
+    let mut all = Uptimes::default();
+    for (_, keys) in batches {
+        let Some(part) = api.read_if_offered::<Uptimes>(&format!("{ROUTE}?{keys}")).await? else { return Ok(None) };
+        all.uptimes.extend(part.uptimes);
+    }
+    Ok(Some(all))
 }
 
 fn display_name(text: &str) -> Result<String, String> {

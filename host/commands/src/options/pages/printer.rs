@@ -39,10 +39,7 @@ impl<'a, 'b> Printer<'a, 'b> {
             self.print_table()?;
         }
 
-        match &mut self.fields {
-            Some(earlier) => merge(earlier, fields),
-            None => self.fields = Some(fields),
-        }
+        merge(&mut self.fields, fields);
 
         for item in items.iter().filter(|_| self.table.is_some()) {
             let comma = if self.waiting.is_empty() { "" } else { "," };
@@ -86,12 +83,17 @@ impl<'a, 'b> Printer<'a, 'b> {
             }
             print_part(&format!("{text}\n}}\n"))?;
         }
-        Ok(Shown { count: self.count, fields })
+        Ok(Shown { count: self.count, fields, order: None })
     }
 }
 
 /// The first page says where the items begin, and the last one where they end. Any page can know of missing records.
-fn merge(fields: &mut Map<String, Value>, later: Map<String, Value>) {
+pub(super) fn merge(earlier: &mut Option<Map<String, Value>>, later: Map<String, Value>) {
+    let Some(fields) = earlier else {
+        *earlier = Some(later);
+        return;
+    };
+
     fields.remove("next");
     for (name, value) in later.into_iter().filter(|(name, _)| name != "previous") {
         let is_gap = name == "complete" && value == false || name == "missing" && value == "unreachable";

@@ -14,9 +14,9 @@ use crate::text::{Columns, NONE, duration_text, field, pairs, rtt, short, time};
 const UNCLAIMED: &str = "none; `pingward nodes verify --help` says how to prove ownership";
 
 /// The uptimes of the members, by key.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 pub(super) struct Uptimes {
-    uptimes: BTreeMap<String, Percent>,
+    pub(super) uptimes: BTreeMap<String, Percent>,
 }
 
 pub fn nodes_text(nodes: &[NodeView]) -> String {

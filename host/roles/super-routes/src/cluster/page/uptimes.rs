@@ -1,17 +1,17 @@
-//! The uptimes of all members in one answer, by which the console ranks them.
+//! The uptimes of members, for tables. The console reads all in one answer, to rank them.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use api::problem::Problem;
+use api::problem::{Code, Problem};
 use api::view::Percent;
 use axum::extract::State;
 use kernel::members::Member;
 use kernel::{MemberNumber, NodeId, RoundId, State as Cluster};
-use rest::input::{QueryParams, ReadQuery};
-use serde::Serialize;
+use rest::input::{QueryParams, ReadLevel};
+use serde::{Deserialize, Serialize};
 use store::{PRESENCE_DAYS, Store, StoreError};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
 use crate::response::{Freshness, ReadResponse, Rendered};
@@ -20,6 +20,17 @@ use crate::rounds::days::expected_rounds;
 const DAY_MS: u64 = 86_400_000;
 /// The console's table has the same limit.
 const MAX_MEMBERS: usize = 50_000;
+
+/// Parameters of the uptimes.
+#[derive(Clone, Debug, Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub struct UptimesQuery {
+    /// Only these members: whole keys, separated by commas. Proxies often accept only 100 in one request.
+    pub keys: Option<String>,
+    /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
+    /// used and the applied log index.
+    pub read: Option<ReadLevel>,
+}
 
 /// The uptimes of the first 50,000 members in the order of their keys.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -37,6 +48,17 @@ struct Members {
 }
 
 impl Members {
+    /// The members among these keys.
+    fn of(keys: &[NodeId], state: &Cluster) -> Self {
+        let mut members = Self::default();
+        for key in keys {
+            if let Some(member) = state.members.get(key) {
+                members.add(key, member, state);
+            }
+        }
+        members
+    }
+
     fn add(&mut self, node: &NodeId, member: &Member, state: &Cluster) {
         if self.keys.len() < MAX_MEMBERS {
             self.keys.insert(member.profile.number, *node);
@@ -60,19 +82,40 @@ impl Members {
 }
 
 /// Returns each member's uptime in the last 90 days.
-#[utoipa::path(get, path = "/v1/page/uptimes", tag = "read", params(ReadQuery), responses((status = 200, body = PageUptimes)))]
+#[utoipa::path(get, path = "/v1/page/uptimes", tag = "read", params(UptimesQuery), responses((status = 200, body = PageUptimes)))]
 pub async fn page_uptimes(
     State(app): State<App>,
-    QueryParams(query): QueryParams<ReadQuery>,
+    QueryParams(query): QueryParams<UptimesQuery>,
 ) -> Result<ReadResponse<Rendered>, Problem> {
-    let freshness = app.await_freshness(query.level()).await?;
-    app.caches.uptimes.get(&app, freshness, read(&app, freshness)).await
+    let keys = query.keys.as_deref().map(parse_keys).transpose()?;
+    let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
+    if keys.is_none() {
+        return app.caches.uptimes.get(&app, freshness, read(&app, freshness, None)).await;
+    }
+
+    let ReadResponse { applied, body, .. } = read(&app, freshness, keys).await?;
+    Ok(ReadResponse { freshness, applied, body: Rendered::json(&body) })
 }
 
-async fn read(app: &App, freshness: Freshness) -> Result<ReadResponse<PageUptimes>, Problem> {
-    let folded =
-        app.fold_members(freshness, Members::default(), Members::add, |members, state| (members, state.meta.stamp_ms));
-    let (members, stamp_ms) = folded.await?.body;
+/// The key of a listed member need not be a point of the curve.
+fn parse_keys(text: &str) -> Result<Vec<NodeId>, Problem> {
+    let keys: Result<Vec<NodeId>, _> = text.split(',').map(NodeId::parse_unchecked).collect();
+    keys.map_err(|error| Problem::new(Code::BadQuery, format!("keys: {error}")))
+}
+
+/// Without `keys`, it reads all members.
+async fn read(
+    app: &App,
+    freshness: Freshness,
+    keys: Option<Vec<NodeId>>,
+) -> Result<ReadResponse<PageUptimes>, Problem> {
+    let (members, stamp_ms) = match keys {
+        Some(keys) => app.read(freshness, move |state| (Members::of(&keys, state), state.meta.stamp_ms)).await?.body,
+        None => {
+            let all = Members::default();
+            app.fold_members(freshness, all, Members::add, |all, state| (all, state.meta.stamp_ms)).await?.body
+        }
+    };
 
     let today = app.part.group.now_ms().max(stamp_ms) / DAY_MS;
     let first_day = today.saturating_sub(PRESENCE_DAYS - 1);
