@@ -68,7 +68,7 @@ pub use approvals::{
 };
 pub use builtin_docs::is_earlier_builtin;
 pub use cause::{Cause, CauseKind};
-pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes, NamedNode, ReplacedPolicy};
+pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeHeading, ChangeView, Changes, NamedNode, ReplacedPolicy};
 pub use checks::{
     ApprovedEndpoint, CheckView, ChecksStatus, HealthView, MemberChecks, NodeChecked, RoundChecks, ServiceView,
 };

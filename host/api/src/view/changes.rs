@@ -150,7 +150,7 @@ impl ChangeContext {
         let mut nodes = BTreeMap::new();
         let mut policies = BTreeMap::new();
         for change in changes {
-            for key in words_of(change).filter_map(key_in).chain(change.via) {
+            for key in Self::keys_in(change).chain(change.via) {
                 nodes.extend(KnownNode::read(&key, state).map(|node| (key, node)));
             }
             for digest in words_of(change).filter_map(digest_in) {
@@ -159,6 +159,21 @@ impl ChangeContext {
         }
 
         Self { settings: state.meta.settings.clone(), nodes, policies }
+    }
+
+    /// The keys that a change names.
+    pub fn keys_in(change: &ChangeLogEntry) -> impl Iterator<Item = NodeId> {
+        words_of(change).filter_map(key_in)
+    }
+
+    /// The `text` and the `diff` of a change's view.
+    pub fn describe(&self, change: &ChangeLogEntry, heading: &ChangeHeading<'_>) -> (String, Vec<Difference>) {
+        let diff = self.diff(change, heading.subject.as_ref());
+        let text = match (&heading.subject, diff.first()) {
+            (Some(ChangeSubject::Setting(_)), Some(difference)) => format!("set {}", difference.text),
+            _ => self.with_labels(&heading.sentence),
+        };
+        (text, diff)
     }
 
     fn named_node(&self, key: &NodeId) -> Option<NamedNode> {
@@ -251,28 +266,54 @@ fn digest_in(word: &str) -> Option<Digest> {
     word.starts_with("sha256:").then(|| word.parse().ok())?
 }
 
-impl ChangeView {
-    /// Converts a change from history or from an event.
-    pub fn of(change: &ChangeLogEntry, context: &ChangeContext) -> Self {
+/// The fields of a [`ChangeView`] that need no [`ChangeContext`], so that a filter can test them first.
+#[derive(Clone, Debug)]
+pub struct ChangeHeading<'a> {
+    /// As [`ChangeView::topic`].
+    pub topic: &'static str,
+    /// As [`ChangeView::kind`].
+    pub kind: &'static str,
+    /// As [`ChangeView::author`].
+    pub author: &'a str,
+    /// As [`ChangeView::routine`].
+    pub routine: bool,
+    subject: Option<ChangeSubject>,
+    /// The text, with complete keys and digests.
+    sentence: String,
+}
+
+impl<'a> ChangeHeading<'a> {
+    /// Classifies a change.
+    pub fn of(change: &'a ChangeLogEntry) -> Self {
         let subject = change.about();
         let Sentence { topic, kind, text } = Sentence::of(subject.as_ref(), change);
-        let diff = context.diff(change, subject.as_ref());
-        let replaced = context.replaced(change, subject.as_ref()).map(Box::new);
 
-        let policy = if let Some(ChangeSubject::Policy(slot, step)) = subject { Some((slot, step)) } else { None };
-        let (slot, step) = policy.unzip();
-        let text = match (&subject, diff.first()) {
-            (Some(ChangeSubject::Setting(_)), Some(difference)) => format!("set {}", difference.text),
-            _ => context.with_labels(&text),
-        };
-
-        let keys: BTreeSet<NodeId> = words_of(change).filter_map(key_in).collect();
         let method = change.by.map_or("cluster", |by| match by {
             AuthMethod::Token => "admin token",
             AuthMethod::Socket => "admin socket",
             AuthMethod::File => "config file",
             AuthMethod::Console => "console",
         });
+        let routine = matches!(
+            (&subject, change.by),
+            (Some(ChangeSubject::Policy(_, PolicyStep::Builtin | PolicyStep::InFile)), _)
+                | (Some(ChangeSubject::Policy(_, PolicyStep::Staged)), Some(AuthMethod::File))
+        );
+        Self { topic, kind, author: change.operator.as_deref().unwrap_or(method), routine, subject, sentence: text }
+    }
+}
+
+impl ChangeView {
+    /// Converts a change from history or from an event.
+    pub fn of(change: &ChangeLogEntry, context: &ChangeContext) -> Self {
+        let heading = ChangeHeading::of(change);
+        let (text, diff) = context.describe(change, &heading);
+        let ChangeHeading { topic, kind, author, routine, subject, .. } = heading;
+        let replaced = context.replaced(change, subject.as_ref()).map(Box::new);
+
+        let policy = if let Some(ChangeSubject::Policy(slot, step)) = subject { Some((slot, step)) } else { None };
+        let (slot, step) = policy.unzip();
+        let keys: BTreeSet<NodeId> = ChangeContext::keys_in(change).collect();
 
         Self {
             index: change.index.0,
@@ -286,15 +327,11 @@ impl ChangeView {
             from: non_empty(&change.from),
             to: non_empty(&change.to),
             reason: non_empty(&change.reason),
-            author: change.operator.clone().unwrap_or_else(|| method.into()),
+            author: author.into(),
             text,
             topic: topic.into(),
             kind: kind.into(),
-            routine: matches!(
-                (step, change.by),
-                (Some(PolicyStep::Builtin | PolicyStep::InFile), _)
-                    | (Some(PolicyStep::Staged), Some(AuthMethod::File))
-            ),
+            routine,
             slot: slot.map(Into::into),
             round: if let Some(PolicyStep::Scheduled { round, .. } | PolicyStep::Returned(round)) = step {
                 Some(round.0)

@@ -4,7 +4,7 @@
 //! ledger, and appends a remark to the change's text, such as "this node is one of them".
 
 use api::problem::Problem;
-use api::view::{CHANGE_TOPICS, ChangeContext, ChangeView, Changes};
+use api::view::{CHANGE_TOPICS, ChangeContext, ChangeHeading, ChangeView, Changes};
 use axum::extract::State;
 use kernel::base::format::pluralize;
 use kernel::members::labels::table::LabelTable;
@@ -67,14 +67,10 @@ struct KeyTexts {
 }
 
 impl KeyTexts {
-    fn occur_in(&self, change: &ChangeView) -> bool {
-        if change.nodes.iter().any(|named| named.node == self.current) {
-            return true;
-        }
-
+    fn occur_in(&self, change: &ChangeLogEntry, state: &kernel::State) -> bool {
         // A node that the cluster has forgotten is only in the stored texts.
-        let stored = [Some(&change.what), change.from.as_ref(), change.to.as_ref()];
-        stored.into_iter().flatten().any(|text| text.contains(&self.given))
+        [&change.subject, &change.from, &change.to].iter().any(|text| text.contains(&self.given))
+            || ChangeContext::keys_in(change).any(|key| state.latest_key(&key) == self.current)
     }
 }
 
@@ -155,25 +151,73 @@ impl Filter {
         Some(texts.join(", "))
     }
 
-    fn matches(&self, change: &ChangeView, has_remark: bool) -> bool {
-        let ChangesQuery { topic, kind, operator, search, routine, .. } = &self.query;
+    fn matches_heading(&self, change: &ChangeLogEntry) -> bool {
+        let ChangesQuery { topic, kind, operator, routine, .. } = &self.query;
+        if topic.is_none() && kind.is_none() && operator.is_none() && routine.is_none() {
+            return true;
+        }
 
-        topic.as_deref().is_none_or(|topic| change.topic == topic)
-            && kind.as_deref().is_none_or(|kind| change.kind == kind)
-            && operator.as_deref().is_none_or(|operator| change.author == operator)
-            && routine.is_none_or(|routine| change.routine == routine)
-            && (has_remark || self.key_texts.as_ref().is_none_or(|keys| keys.occur_in(change)))
-            && search.as_deref().is_none_or(|search| has_words(change, search))
+        let heading = ChangeHeading::of(change);
+        topic.as_deref().is_none_or(|topic| heading.topic == topic)
+            && kind.as_deref().is_none_or(|kind| heading.kind == kind)
+            && operator.as_deref().is_none_or(|operator| heading.author == operator)
+            && routine.is_none_or(|routine| heading.routine == routine)
     }
-}
 
-/// Whether the texts that readers see of a change have all words of `search`, in any case.
-fn has_words(change: &ChangeView, search: &str) -> bool {
-    let kind = change.kind.replace('_', " ");
-    let shown = [&kind, &change.text, &change.author].into_iter().chain(&change.reason);
-    let texts = shown.chain(change.diff.iter().map(|difference| &difference.text));
-    let all = texts.map(|text| text.to_lowercase()).collect::<Vec<_>>().join(" ");
-    search.to_lowercase().split_whitespace().all(|word| all.contains(word))
+    /// Whether the texts that readers see of a change have all words of `search`, in any case.
+    fn matches_search(&self, change: &ChangeLogEntry, remark: Option<&str>, context: &ChangeContext) -> bool {
+        let Some(search) = &self.query.search else { return true };
+
+        let heading = ChangeHeading::of(change);
+        let (text, diff) = context.describe(change, &heading);
+        let kind = heading.kind.replace('_', " ");
+        let mut texts = vec![kind.as_str(), text.as_str(), heading.author, change.reason.as_str()];
+        texts.extend(remark.into_iter().chain(diff.iter().map(|difference| difference.text.as_str())));
+
+        let all = texts.join(" ").to_lowercase();
+        search.to_lowercase().split_whitespace().all(|word| all.contains(word))
+    }
+
+    /// The views of the rows that match. Adds the work of searching their operations to `rows_read`.
+    ///
+    /// Only the search needs the names that readers see, so all other conditions are tested on the stored rows.
+    fn views(
+        &self,
+        part: &SuperPart,
+        rows: Vec<ChangeLogEntry>,
+        rows_read: &mut usize,
+    ) -> Result<Vec<ChangeView>, StoreError> {
+        let mut changes = Vec::new();
+        let mut remarks = Vec::new();
+        for change in rows.into_iter().filter(|change| self.matches_heading(change)) {
+            let operation = self.read_operation(&part.store, &change)?;
+            let search = operation.map(|operation| self.search_operation(&operation)).unwrap_or_default();
+            *rows_read += search.members / MEMBERS_PER_ROW;
+
+            let remark = search.remark.or(self.granted_in(&part.store, &change)?);
+            let keys = self.key_texts.as_ref().filter(|_| remark.is_none());
+            if keys.is_none_or(|keys| part.group.read(|state| keys.occur_in(&change, state))) {
+                changes.push(change);
+                remarks.push(remark);
+            }
+        }
+        if changes.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let mut context = part.group.read(|state| ChangeContext::read(&changes, state));
+        context.complete(|digest| part.store.past_policy(digest))?;
+
+        let mut views = Vec::new();
+        for (change, remark) in changes.iter().zip(remarks) {
+            if self.matches_search(change, remark.as_deref(), &context) {
+                let mut view = ChangeView::of(change, &context);
+                view.text.extend(remark.map(|remark| format!("; {remark}")));
+                views.push(view);
+            }
+        }
+        Ok(views)
+    }
 }
 
 /// Lists the changes of the cluster: what changed, who changed it, when and why.
@@ -217,8 +261,6 @@ fn all_keys(node: NodeId, state: &kernel::State) -> Vec<NodeId> {
 }
 
 /// Reads batches until the page is full, the log ends, or [`MAX_ROWS_READ`] is reached.
-///
-/// The filter applies to views, not to stored rows, so that it finds the names that readers see.
 fn read_page(
     part: &SuperPart,
     filter: &Filter,
@@ -239,24 +281,7 @@ fn read_page(
         };
         let rows = part.store.changes(seek, batch_size)?;
         rows_read += rows.items.len();
-
-        let mut context = part.group.read(|state| ChangeContext::read(&rows.items, state));
-        context.complete(|digest| part.store.past_policy(digest))?;
-
-        for change in &rows.items {
-            let operation = filter.read_operation(&part.store, change)?;
-            let search = operation.map(|operation| filter.search_operation(&operation)).unwrap_or_default();
-            rows_read += search.members / MEMBERS_PER_ROW;
-
-            let mut view = ChangeView::of(change, &context);
-            let remark = search.remark.or(filter.granted_in(&part.store, change)?);
-            if let Some(remark) = &remark {
-                view.text += &format!("; {remark}");
-            }
-            if filter.matches(&view, remark.is_some()) {
-                found.push(view);
-            }
-        }
+        found.extend(filter.views(part, rows.items, &mut rows_read)?);
 
         let (ahead, behind) = match direction {
             Direction::Forward => (rows.next.map(Seek::After), rows.previous),
