@@ -12,7 +12,7 @@ use api::hint;
 use api::problem::{Code, Problem};
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
-use kernel::{ClusterId, LogIndex};
+use kernel::{ClusterId, LogIndex, NodeId};
 use rest::capacity::blocking;
 use rest::records::InIncarnation;
 use rest::watch::{After, BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
@@ -120,7 +120,7 @@ impl Source for LocalStore {
         })
     }
 
-    fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
+    fn page(&mut self, after: RecordPosition, author: Option<NodeId>) -> Answer<'_, Option<Page>> {
         // Batches that are sealed from here on end the next wait.
         self.sealed.mark_unchanged();
 
@@ -131,7 +131,7 @@ impl Source for LocalStore {
         };
         Box::pin(async move {
             let Some(sync) = sync else { return Ok(None) };
-            let page = read_stores(&sync, move |sync| next_page(sync, after)).await?;
+            let page = read_stores(&sync, move |sync| next_page(sync, after, author)).await?;
             Ok(match &mut self.export {
                 Some(export) => page.and_then(|page| export.admit(page)),
                 None => page,
@@ -202,24 +202,36 @@ async fn changed<T>(value: &mut watch::Receiver<T>) {
 }
 
 /// The next records after a position. After the last ones of an incarnation come those of the next one.
-fn next_page(sync: &RecordSync, after: RecordPosition) -> Result<Option<Page>, StoreError> {
+fn next_page(sync: &RecordSync, after: RecordPosition, author: Option<NodeId>) -> Result<Option<Page>, StoreError> {
     let incarnations = sync.incarnations();
     let named = incarnations.iter().position(|genesis| after.genesis.is_none_or(|named| named == *genesis));
 
     for (index, genesis) in incarnations.iter().enumerate().skip(named.unwrap_or(0)) {
         let from = if Some(index) == named { after } else { RecordPosition::OLDEST }.within(*genesis);
         let Some(store) = sync.stores().get(*genesis) else { continue };
-        if let Some(page) = page_of_store(sync, &store, from)? {
+        if let Some(page) = page_of_store(sync, &store, from, author)? {
             return Ok(Some(Page { has_gap: page.has_gap || named.is_none(), ..page }));
         }
     }
     Ok(None)
 }
 
-fn page_of_store(sync: &RecordSync, store: &Records, after: RecordPosition) -> Result<Option<Page>, StoreError> {
+fn page_of_store(
+    sync: &RecordSync,
+    store: &Records,
+    after: RecordPosition,
+    author: Option<NodeId>,
+) -> Result<Option<Page>, StoreError> {
     let position_of = |sealed_at, index| RecordPosition { sealed_at, index, ..after };
     // A client that reconnects may have received only a part of the batch at `after`.
     let begun = if after.index < u32::MAX { store.sealed_at(after.sealed_at)? } else { None };
+
+    if let Some(author) = author.filter(|_| begun.is_none())
+        && let Some(page) = skip_other_authors(store, after, &author)?
+    {
+        return Ok(Some(page));
+    }
+
     let batches = match begun {
         Some(batch) => vec![batch],
         None => store.after(after.sealed_at, usize::MAX, BATCHES_PER_PAGE)?,
@@ -230,9 +242,9 @@ fn page_of_store(sync: &RecordSync, store: &Records, after: RecordPosition) -> R
     let mut records = Vec::new();
     for batch in batches.iter().filter(|batch| !sync.is_withdrawn(&batch.certificate.attestation)) {
         let proofs = batch.proofs();
-        for index in 0..batch.certificate.attestation.count {
+        for (index, sealed) in (0..).zip(&batch.records) {
             let position = position_of(batch.log_index, index);
-            if position.is_after(after) {
+            if position.is_after(after) && author.is_none_or(|author| sealed.author() == author) {
                 records.extend(
                     record_with_shared_proofs(batch, &proofs, index).map(|record| (position, RecordView::of(&record))),
                 );
@@ -242,15 +254,27 @@ fn page_of_store(sync: &RecordSync, store: &Records, after: RecordPosition) -> R
     Ok(Some(Page { has_gap, records, last }))
 }
 
+/// A page without records that passes the next batches, if the index shows that they have no record of an author.
+fn skip_other_authors(store: &Records, after: RecordPosition, author: &NodeId) -> Result<Option<Page>, StoreError> {
+    let mut has_gap = false;
+    let mut last = after;
+    for (sealed_at, previous) in store.seals_without(author, after.sealed_at)? {
+        has_gap |= is_gap(last, previous);
+        last = RecordPosition { sealed_at, index: u32::MAX, ..after };
+    }
+    Ok((last != after).then_some(Page { has_gap, records: Vec::new(), last }))
+}
+
 #[cfg(test)]
 mod tests {
     use api::directory::ValidatorSet;
     use kernel::Genesis;
+    use kernel::records::record::Record;
     use store::Disk;
 
     use super::*;
     use crate::stores::RecordStores;
-    use crate::testing::{GENESIS, batch, follower_sync};
+    use crate::testing::{GENESIS, batch, follower_sync, nth_seal};
 
     /// The senders of a follower's [`LocalStore`].
     struct Node {
@@ -341,6 +365,28 @@ mod tests {
         assert_eq!(source.end(), Some(end_of_batch(LogIndex(41)).within(cluster(2).genesis)));
     }
 
+    #[test]
+    fn a_stream_of_one_author_passes_the_batches_of_others_in_one_page() {
+        let author = NodeId([5; 32]);
+        let numbers = [1, 6, 2, 5, 3, 4];
+        let mut batches: Vec<_> = (0..).zip(numbers).map(|(index, number)| nth_seal(index, number, 2)).collect();
+        batches[3].records[1] = Record::new(author, b"mine".as_slice().into(), None).into();
+
+        // The follower lacks the first batch.
+        let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
+        sync.stores().current().skip_to(LogIndex(10)).unwrap();
+        sync.store(&batches[1..]).unwrap();
+
+        let mut pages = Vec::new();
+        let mut position = end_of_batch(LogIndex(1)).within(GENESIS);
+        while let Some(page) = next_page(&sync, position, Some(author)).unwrap() {
+            let sequences: Vec<u64> = page.records.iter().map(|(_, view)| view.sequence).collect();
+            pages.push((page.last.sealed_at.0, sequences, page.has_gap));
+            position = page.last;
+        }
+        assert_eq!(pages, [(30, vec![], true), (40, vec![10], false), (60, vec![], false)]);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn an_export_does_not_end_when_the_node_withdraws_its_stores() {
         let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
@@ -352,7 +398,7 @@ mod tests {
         source.begin_export().await.unwrap();
 
         node.sync.send_replace(None);
-        let page = source.page(RecordPosition::OLDEST).await.unwrap();
+        let page = source.page(RecordPosition::OLDEST, None).await.unwrap();
         assert_eq!(page.map(|page| page.records.len()), Some(3));
     }
 }

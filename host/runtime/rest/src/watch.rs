@@ -372,7 +372,6 @@ impl<T: StreamItem> StreamWriter<T> {
     /// `new_after` is the position after which records are new; `None` for an export, which has no new ones.
     async fn send_records(&mut self, start: Start, new_after: Option<RecordPosition>) -> Result<(), EndReason> {
         let follow = new_after.is_some();
-        let author = self.author.map(|author| author.to_string());
         // The stream is complete up to `position`, and the client knows this up to `sent`.
         let mut position = start.after;
         let mut sent = position;
@@ -386,15 +385,14 @@ impl<T: StreamItem> StreamWriter<T> {
                 position_due = Instant::now() + POSITION_INTERVAL;
             }
 
-            let page = self.source.page(position).await;
+            let page = self.source.page(position, self.author).await;
             if let Some(Page { has_gap, records, last }) = self.or_fail(page).await? {
                 // An export names its gaps at its end, with their causes.
                 if has_gap && follow {
                     self.send_gap(sent, &mut reported_gap).await?;
                 }
                 for (at, view) in records {
-                    let is_wanted = author.as_ref().is_none_or(|author| *author == view.author);
-                    if is_wanted && !start.skips(at, view.sequence, new_after) {
+                    if !start.skips(at, view.sequence, new_after) {
                         self.send(T::record(at, &view)).await?;
                         sent = at;
                         position_due = Instant::now() + POSITION_INTERVAL;

@@ -3,7 +3,7 @@
 //! An export is a stream that ends at the seal that was the latest when it began. It reports whether it lacks records.
 
 use futures_util::future::BoxFuture;
-use kernel::{Genesis, LogIndex};
+use kernel::{Genesis, LogIndex, NodeId};
 use rest::Answer;
 use rest::capacity::blocking;
 use rest::records::InIncarnation;
@@ -76,10 +76,10 @@ impl Source for StateSource {
         Box::pin(async move { Ok(if lacks_records { vec![Remark::Expired] } else { Vec::new() }) })
     }
 
-    fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>> {
+    fn page(&mut self, after: RecordPosition, author: Option<NodeId>) -> Answer<'_, Option<Page>> {
         let group = self.group.clone();
         Box::pin(async move {
-            let page = if after.genesis.is_none_or(|genesis| genesis == self.genesis) {
+            let mut page = if after.genesis.is_none_or(|genesis| genesis == self.genesis) {
                 let after = after.within(self.genesis);
                 blocking(move || stream_page(&group, after)).await?
             } else {
@@ -94,6 +94,12 @@ impl Source for StateSource {
                 export.read_to = page.last.sealed_at;
                 export.has_gap |= page.has_gap;
                 export.unread = export.unread.saturating_sub(page.records.len() as u64);
+            }
+
+            // An export has counted the records of all authors, to notice those that have expired.
+            if let (Some(page), Some(author)) = (&mut page, author) {
+                let author = author.to_string();
+                page.records.retain(|(_, view)| author == view.author);
             }
             Ok(page)
         })

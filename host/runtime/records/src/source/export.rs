@@ -62,6 +62,8 @@ impl Export {
     }
 
     /// Counts a page as read. `None` if the export ends before it; otherwise a slow client would never reach an end.
+    ///
+    /// The records of other authors do not count as read. They are omissions only if they arrive or go during the export.
     pub(super) fn admit(&mut self, page: Page) -> Option<Page> {
         let current = self.sync.stores().current().genesis();
         let genesis = page.last.genesis.unwrap_or(current);

@@ -2,7 +2,7 @@
 
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
-use kernel::LogIndex;
+use kernel::{LogIndex, NodeId};
 
 use super::{After, RecordPosition, Remark};
 use crate::Answer;
@@ -84,8 +84,8 @@ pub trait Source: Send + Sync {
     /// After the last page of an export: what its pages have left out.
     fn finish_export(&mut self, start: Start) -> Answer<'_, Vec<Remark>>;
 
-    /// The next records after a position. `None` if there is nothing new.
-    fn page(&mut self, after: RecordPosition) -> Answer<'_, Option<Page>>;
+    /// The next records after a position; with an `author`, only its records. `None` if there is nothing new.
+    fn page(&mut self, after: RecordPosition, author: Option<NodeId>) -> Answer<'_, Option<Page>>;
 
     /// Why the node stores no new records. A stream asks regularly while it waits for some.
     fn obstacle(&mut self) -> Option<Remark> {

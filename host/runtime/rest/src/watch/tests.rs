@@ -34,7 +34,7 @@ impl Source for EmptySource {
         Box::pin(async { Ok(vec![Remark::UncertainStart, Remark::Unconfirmed]) })
     }
 
-    fn page(&mut self, _: RecordPosition) -> crate::Answer<'_, Option<Page>> {
+    fn page(&mut self, _: RecordPosition, _: Option<NodeId>) -> crate::Answer<'_, Option<Page>> {
         Box::pin(async { Ok(None) })
     }
 

@@ -8,9 +8,9 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use kernel::LogIndex;
 use kernel::records::filter::RecordFilter;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::{LogIndex, NodeId};
 
 use super::change::RecordsTransaction;
 use super::index::{IndexKind, author_key, digest_prefix};
@@ -20,6 +20,9 @@ use super::view::{ALL, Key, Row, Table, View};
 use super::{OpenFiles, Records};
 use crate::error::StoreError;
 use crate::{Direction, Seek};
+
+/// Maximum number of seals that [`Records::seals_without`] returns.
+const MAX_SEALS: usize = 1_000;
 
 /// Where a record is stored.
 #[derive(Clone, Copy)]
@@ -90,6 +93,38 @@ impl Records {
                 }
             }
             Ok(())
+        })
+    }
+
+    /// The next seals after a log index, for as long as their batches have no record of an author. Each comes with the
+    /// log index of its previous seal. No batch is read. The list can end earlier, also before its first item.
+    pub fn seals_without(&self, author: &NodeId, after: LogIndex) -> Result<Vec<(LogIndex, LogIndex)>, StoreError> {
+        let condition = Condition::Key(IndexKind::Authors, author_key(author));
+
+        self.read_batches(|open| {
+            let view = open.view();
+            if view.contains(rows::INDEXED_TO)? {
+                return Ok(Vec::new());
+            }
+            let complete = if self.is_earlier { LogIndex(u64::MAX) } else { view.tally()?.complete };
+
+            let mut seals = Vec::new();
+            let mut last = after;
+            while seals.len() < MAX_SEALS
+                && let Some((at, head)) = view.head_after(last)?.filter(|(at, _)| *at <= complete)
+            {
+                let first = Place { at, first_sequence: head.first_sequence, position: 0 };
+                let nearest = condition.nearest(open, first, Direction::Forward)?;
+                if nearest.is_some_and(|sequence| head.sequences().contains(&sequence)) {
+                    break;
+                }
+                seals.push((at, head.previous));
+                last = at;
+            }
+
+            // A batch that was pruned meanwhile may have lost its entries in the index.
+            let pruned = open.view().tally()?.pruned;
+            Ok(if seals.first().is_some_and(|(at, _)| *at <= pruned) { Vec::new() } else { seals })
         })
     }
 }
