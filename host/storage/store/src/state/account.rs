@@ -1,26 +1,29 @@
 //! The points that a member earned or lost in each round, merged with the other lines of its accounts.
 //!
 //! The points of a round are not stored as ledger lines, but in the round's columns, with one entry per member. A
-//! member's lines are therefore found by reading rounds. The work for one page is limited by the entries that are read,
-//! not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
+//! member's lines are therefore found by reading the rounds that [`scan`] chooses. The work for one page is limited by the
+//! entries that are read, not by the lines that are found. Of rounds that are deleted, only the [sums per day](day) remain.
+
+mod scan;
 
 use kernel::points::ledger::Account;
 use kernel::{LedgerLine, LineKind, LogIndex, MemberNumber, NodeId, Points, RoundId, RoundRecord};
 use redb::{Range, ReadTransaction, ReadableTable, StorageError};
 
+use self::scan::RoundScan;
 use crate::Store;
 use crate::disk::encoding::each_u64_row;
 use crate::disk::tables::{COLUMNS, DAY_POINTS, DAYS, ROUNDS};
 use crate::error::{StoreError, disk_error};
 use crate::page::{Direction, Page, Seek};
-use crate::state::read::{LineKey, RoundRow, direction_of};
+use crate::state::read::{LineKey, direction_of};
 use crate::state::rows::day::{self, Day, Settled};
 use crate::state::rows::round::{self, SelectedRound, Selection};
 use crate::state::rows::{meta, past_member};
 
 /// Maximum number of column entries read for one page: about fifty rounds of a large cluster.
 const ENTRIES: usize = 500_000;
-/// Maximum number of rounds and days read for one page.
+/// Maximum number of [`Source`]s read for one page.
 const ROUNDS_READ: usize = 1_000;
 /// The `part` of the line with the points that a member earned in a day.
 const EARNED_PART: u32 = u32::MAX - 2;
@@ -55,10 +58,12 @@ pub fn signed_points(line: &LedgerLine, is_own: impl Fn(Account) -> bool) -> i64
     }
 }
 
-/// A row with points of all members.
-enum Source<'a> {
-    Day(RoundRow<'a>),
-    Round(RoundRow<'a>),
+/// A part of history in which a member's points are looked for.
+enum Source {
+    Day(Day),
+    Round(RoundId),
+    /// Rounds without points of the member, up to the one at this log index in the direction of reading.
+    Idle(LogIndex),
 }
 
 /// The member whose rewards are read, and the maximum number of lines of a page.
@@ -119,25 +124,31 @@ impl RewardQuery<'_> {
         let rounds = reader.open_table(ROUNDS)?;
         let days = reader.open_table(DAYS)?;
 
-        let (day_rows, round_rows, has_others) = match seek {
-            None => (days.range(..), rounds.range(..), false),
+        let (day_rows, round_range, has_others) = match seek {
+            None => (days.range(..), 0..u64::MAX, false),
             Some(Seek::After(after)) => {
                 let first = first_round(&rounds, |record| reward_key(record) > after)?;
                 let day = day_at(&days, after.index)?.map(|day| day.first.index.0);
                 let has_others = day.is_some() || has_rows(rounds.range(..first.0))?;
-                (days.range(day.unwrap_or(0)..), rounds.range(first.0..), has_others)
+                (days.range(day.unwrap_or(0)..), first.0..u64::MAX, has_others)
             }
             Some(Seek::Before(before)) => {
                 let end = first_round(&rounds, |record| reward_key(record) >= before)?;
-                (days.range(..=before.index.0), rounds.range(..end.0), has_rows(rounds.range(end.0..))?)
+                (days.range(..=before.index.0), 0..end.0, has_rows(rounds.range(end.0..))?)
             }
         };
 
-        let day_rows = day_rows?.map(Source::Day);
-        let mut sources = day_rows.chain(round_rows?.map(Source::Round));
-        let lines = match direction_of(seek.as_ref()) {
-            Direction::Forward => self.read(reader, seek, &mut sources),
-            Direction::Backward => self.read(reader, seek, &mut sources.rev()),
+        let direction = direction_of(seek.as_ref());
+        let day_sources = day_rows?.map(|row| -> Result<Source, StoreError> {
+            let (key, row) = row?;
+            day::decode_row(key.value(), row.value()).map(Source::Day)
+        });
+        let mut scan = RoundScan::new(reader, self.numbers, round_range, direction)?;
+        let round_sources = std::iter::from_fn(|| scan.next_source().transpose());
+
+        let lines = match direction {
+            Direction::Forward => self.read(reader, seek, &mut day_sources.chain(round_sources)),
+            Direction::Backward => self.read(reader, seek, &mut round_sources.chain(day_sources.rev())),
         };
         Ok(RewardLines { has_others, ..lines? })
     }
@@ -146,7 +157,7 @@ impl RewardQuery<'_> {
         self,
         reader: &ReadTransaction,
         seek: Option<Seek<LineKey>>,
-        sources: &mut dyn Iterator<Item = Source<'_>>,
+        sources: &mut dyn Iterator<Item = Result<Source, StoreError>>,
     ) -> Result<RewardLines, StoreError> {
         let selection = Selection::rewards_of(self.numbers);
         let rounds = reader.open_table(ROUNDS)?;
@@ -162,18 +173,16 @@ impl RewardQuery<'_> {
                 break;
             }
 
-            match source {
-                Source::Round(row) => {
-                    let (key, _) = row?;
-                    let selected = selection.read(&rounds, &columns_table, RoundId(key.value()))?;
+            match source? {
+                Source::Idle(index) => last = Some(index),
+                Source::Round(round) => {
+                    let selected = selection.read(&rounds, &columns_table, round)?;
                     let Some(SelectedRound { record, queue_len }) = selected else { continue };
                     entries += queue_len;
                     last = Some(record.index);
                     rewards.lines.extend(self.round_line(&record));
                 }
-                Source::Day(row) => {
-                    let (key, row) = row?;
-                    let day = day::decode_row(key.value(), row.value())?;
+                Source::Day(day) => {
                     let lines = self.day_lines(&day, &day_points)?;
                     last = Some(day.last.index);
                     rewards.lines.extend(lines.into_iter().filter(|item| is_beyond(seek, line_key(item))));

@@ -334,7 +334,7 @@ pub(crate) fn direction_of<K>(seek: Option<&Seek<K>>) -> Direction {
 }
 
 /// A row of `ROUNDS` as the engine returns it.
-pub(crate) type RoundRow<'a> = Result<(AccessGuard<'a, u64>, AccessGuard<'a, &'static [u8]>), StorageError>;
+type RoundRow<'a> = Result<(AccessGuard<'a, u64>, AccessGuard<'a, &'static [u8]>), StorageError>;
 type BytesRange = OwnedRange<&'static [u8], &'static [u8]>;
 type BytesReader = ReadOnlyTable<&'static [u8], &'static [u8]>;
 type Row = (Vec<u8>, Vec<u8>);

@@ -2,8 +2,8 @@
 
 use kernel::points::ledger::Account;
 use kernel::{
-    ChangeLogEntry, Command, LedgerLine, LineKind, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord,
-    RowWrite, Standing,
+    ChangeLogEntry, Command, FeatureLevel, LedgerLine, LineKind, LogIndex, MemberNumber, Move, NodeId, RoundId,
+    RoundRecord, RowWrite, Standing,
 };
 use test_support::seeds;
 
@@ -226,13 +226,28 @@ fn the_keys_of_a_period_enclose_its_lines() {
     }
 }
 
-#[test]
-fn one_page_of_an_account_reads_a_limited_number_of_rounds() {
+/// 2,500 rounds in which nobody earns points.
+fn idle_history(level: FeatureLevel) -> (Store, Player) {
     let store = Store::open(&Disk::memory(), PLENTY).unwrap();
-    let (mut player, steps) = Player::with_members(1, 2);
+    let (mut player, steps) = Player::with_members_at(level, 1, 2);
     commit(&store, &steps).unwrap();
     let idle: Vec<_> = (0..2_500).map(|_| player.settle()).collect();
     commit(&store, &idle).unwrap();
+    (store, player)
+}
+
+#[test]
+fn an_account_without_points_is_one_page() {
+    let (store, player) = idle_history(FeatureLevel::NEWEST);
+    for seek in [None, Some(Seek::After(BEFORE_ALL_LINES))] {
+        let page = store.lines(player.member_key(0), Some(MemberNumber(0)), seek, 100).unwrap();
+        assert!(page.items.is_empty() && page.next.is_none() && page.previous.is_none(), "{page:?}");
+    }
+}
+
+#[test]
+fn without_subtotals_one_page_of_an_account_reads_a_limited_number_of_rounds() {
+    let (store, player) = idle_history(FeatureLevel::FOUR);
 
     let mut pages = 0;
     let mut after = BEFORE_ALL_LINES;
