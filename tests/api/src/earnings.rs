@@ -215,6 +215,30 @@ async fn earnings_are_exported_as_csv() {
 }
 
 #[tokio::test]
+async fn a_file_has_more_sums_than_json_and_comes_in_parts() {
+    const LISTED: usize = 248;
+    const DAYS: u64 = 900;
+    let (rig, [first, _, last]) = three_days().await;
+    let rows: Vec<_> =
+        (0..LISTED).map(|n| InputRow { url: format!("http://m{n}.org"), ..InputRow::default() }).collect();
+    for part in rig.group.read(|state| state.plan_sync("mirrors", prepare(&rows)).unwrap().parts()) {
+        rig.decide(Operation::ChangeList(part.into())).await;
+    }
+
+    let last_ms =
+        rig.read(&format!("/v1/earnings?keys=follower-1&from={last}&to={last}")).await["periods"][0]["from_ms"].take();
+    let from = format_utc(last_ms.as_u64().unwrap() - (DAYS - 1) * DAY_MS);
+    let path = format!("/v1/earnings?all=true&from={}&to={last}", &from[..10]);
+    assert_eq!(rig.get(&path).await.json()["fits_csv"], true);
+
+    let file = rig.get(&format!("{path}&format=csv")).await.text;
+    assert_eq!(file.lines().count(), 1 + (LISTED + 2) * DAYS as usize);
+    assert!(file.lines().skip(1).map(|line| &line[..10]).is_sorted());
+    assert!(file.contains(&format!("\n{first},{},follower-1,240,0,0,0,240,exact,\n", id(1))));
+    assert!(file.contains(&format!("\n{last},{},follower-2,240,0,0,0,240,open,\n", id(2))));
+}
+
+#[tokio::test]
 async fn invalid_queries_for_earnings_say_what_is_wrong() {
     let rig = Rig::new().await.with_followers(1).await;
     for (query, code, detail) in [

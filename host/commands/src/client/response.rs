@@ -11,8 +11,8 @@ use super::printable;
 use super::transport::cause;
 use crate::failure::{Failure, hints};
 
-/// Largest answer. A page of 1,000 nodes has less than half a MiB.
-const MAX_RESPONSE_BYTES: usize = 16 << 20;
+/// Largest answer. The most earnings that a super sends as JSON must fit.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// Converts a successful answer to its type of the API.
 pub fn decode<T: DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
@@ -37,7 +37,7 @@ pub(super) async fn collect(mut response: Response) -> Result<Vec<u8>, Failure> 
     })? {
         if bytes.len() + chunk.len() > MAX_RESPONSE_BYTES {
             let message = format!("the answer is longer than {MAX_RESPONSE_BYTES} bytes");
-            return Err(Failure::new(message, "ask for less with --limit N"));
+            return Err(Failure::new(message, "ask for less; the command's --help lists its filters"));
         }
         note_received(chunk.len());
         bytes.extend_from_slice(&chunk);

@@ -80,6 +80,11 @@ impl Earnings {
             several => batches::read(&api, several, &query).await.and_then(|sum| self.show_sum(&sum)),
         };
         let Err(failure) = shown else { return Ok(()) };
+        if failure.fact("fits_csv").is_some() {
+            let hint = "write a file with --csv FILE, or use a later --from, or --by month";
+            return Err(Failure { hint: Some(hint.into()), ..failure });
+        }
+
         let names: Vec<&str> = self.nodes.iter().map(String::as_str).collect();
         Err(resolve::suggest_name(&api, &names, failure).await)
     }

@@ -2,9 +2,11 @@
 //!
 //! The route finds the nodes of a [`Selection`] in the state, and `calendar` gives the periods. A [`Request`] then
 //! reads the sums from history. `caveats` says how exact they are, and `payments` adds what payouts paid for them.
+//! `file` sends the CSV file in parts.
 
 mod calendar;
 pub(super) mod caveats;
+mod file;
 mod payments;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +17,6 @@ use api::hint;
 use api::problem::{Code, Problem};
 use api::text::{by_name, format_utc};
 use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Payment, non_empty};
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
@@ -27,13 +28,13 @@ use kernel::{NodeId, RoundId};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;
-use store::{Earner, Store, StoreError};
+use store::{Caveat, Earner, Store, StoreError};
 use utoipa::IntoParams;
 
 use crate::App;
 use crate::access::own::{OwnNodes, not_own};
-use crate::csv_file::{self, Format};
-use crate::response::{Freshness, ReadResponse, Rendered};
+use crate::csv_file::Format;
+use crate::response::{Freshness, Rendered};
 use crate::short_ids::{Origin, find_nodes};
 
 pub use calendar::Calendar;
@@ -41,8 +42,10 @@ pub(super) use calendar::parse_zone;
 
 /// Maximum number of items in `keys`.
 const MAX_KEYS: usize = 1_000;
-/// Maximum number of nodes times periods. The JSON then has about 16 MB.
-const MAX_SUMS: usize = 200_000;
+/// Maximum number of nodes times periods in JSON, which then has 16 to 60 MB.
+const MAX_JSON_SUMS: usize = 200_000;
+/// The same for a CSV file: 100 days of 20,000 nodes. All of them are read before the response begins.
+const MAX_CSV_SUMS: usize = 2_000_000;
 
 /// Ascending times, ms since 1970.
 type Times = Vec<Range<u64>>;
@@ -82,7 +85,8 @@ pub struct EarningsQuery {
 /// Claims, payouts and transfers are not income. The sums of a period with the status `exact` never change: if a later
 /// answer has others, its status is `approximate` or `incomplete`, and `notes` says why.
 ///
-/// An answer has at most 1100 periods, and at most 200,000 nodes times periods.
+/// An answer has at most 1100 periods, and at most 200,000 nodes times periods. A CSV file can have 2,000,000. It is
+/// streamed, and a response that cannot reach its end is aborted.
 #[utoipa::path(get, path = "/v1/earnings", tag = "read", params(EarningsQuery),
     responses((status = 200, content((Earnings = "application/json"), (String = "text/csv"))),
         (status = 404, description = "unknown_node")))]
@@ -112,25 +116,13 @@ pub async fn earnings(
     let payouts = app.read(freshness, move |state| state.payout_candidates(start, end)).await?.body;
     let request = Request { nodes, owner, calendar, has_start: query.from.is_some(), payouts, address_scope };
 
-    let format = Format::requested(query.format, &headers);
+    if Format::requested(query.format, &headers) == Format::Csv {
+        return Box::pin(file::respond(app, freshness, request)).await;
+    }
+
     // The answer can have megabytes, so it is written before the state is locked.
-    let answer = app.history(freshness, move |store| read_and_render(store, request, format), |answer, _| answer);
-    let ReadResponse { applied, body, .. } = answer.await?.transpose()?;
-
-    Ok(match body {
-        Answer::Json(body) => ReadResponse { freshness, applied, body }.into_response(),
-        Answer::Csv(mut response) => {
-            freshness.set_header(applied, &mut response);
-            response
-        }
-    })
-}
-
-/// The outer error is a failure of the store; the inner one is a mistake in the request.
-fn read_and_render(store: &Store, request: Request, format: Format) -> Result<Result<Answer, Problem>, StoreError> {
-    let owner = request.owner;
-    let earnings = request.answer(store)?;
-    Ok(earnings.and_then(|earnings| render(&earnings, owner, format)))
+    let read = move |store: &Store| request.answer(store).map(|answer| answer.map(|sums| Rendered::json(&sums)));
+    Ok(app.history(freshness, read, |answer, _| answer).await?.transpose()?.into_response())
 }
 
 /// The nodes that a query names.
@@ -269,6 +261,8 @@ pub struct Request {
 struct OwnedHistory {
     /// For each node that stays in the request, the times in which its income counts.
     times: Vec<Times>,
+    /// Where the owner's sums differ from those of the nodes.
+    notes: Vec<String>,
     /// The current and earlier keys of the nodes that count from their start. It includes dropped nodes, because a
     /// payout row without an owner counts for the node's first owner, whenever the row was paid.
     payout_keys: BTreeSet<NodeId>,
@@ -276,7 +270,23 @@ struct OwnedHistory {
 
 impl Request {
     /// Reads the sums. The inner error is a mistake in the request.
-    pub fn answer(mut self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
+    pub fn answer(self, store: &Store) -> Result<Result<Earnings, Problem>, StoreError> {
+        let (request, owned) = match self.prepare(store, Format::Json)? {
+            Ok(prepared) => prepared,
+            Err(problem) => return Ok(Err(problem)),
+        };
+
+        let Some(sums) = request.sums(store, &owned, 0..request.calendar.names.len())? else {
+            return Ok(Err(too_many_rows()));
+        };
+        let Some(payouts) = request.payments(store, &sums, &owned.payout_keys)? else {
+            return Ok(Err(too_many_rows()));
+        };
+        Ok(Ok(request.view(0, &sums, payouts, request.notes(&owned, &sums.caveats))))
+    }
+
+    /// Settles which nodes and periods the answer has. The inner error is a mistake in the request.
+    fn prepare(mut self, store: &Store, format: Format) -> Result<Result<(Self, OwnedHistory), Problem>, StoreError> {
         if let Some(node) = self.find_unknown_node(store)? {
             let detail = format!("keys: {node} is not a follower, and history has none with this key");
             let hint = hint!["for the nodes of an owner key, use ", ActionKind::ForOwner];
@@ -290,29 +300,27 @@ impl Request {
             self.calendar.skip_until(first.now_ms);
         }
 
-        let OwnedHistory { times, payout_keys } = self.limit_to_owner(store)?;
+        let owned = self.limit_to_owner(store)?;
+        Ok(check_size(self.nodes.len(), self.calendar.names.len(), format).map(|()| (self, owned)))
+    }
+
+    /// The sums of some of the periods; `None` if reading them would take too long.
+    fn sums(
+        &self,
+        store: &Store,
+        owned: &OwnedHistory,
+        periods: Range<usize>,
+    ) -> Result<Option<store::Earnings>, StoreError> {
         let earners: Vec<_> = self.nodes.iter().map(|node| node.earner).collect();
-        let nodes = earners.len();
-        let periods = self.calendar.names.len();
-        if nodes.saturating_mul(periods) > MAX_SUMS {
-            let detail = format!("{nodes} nodes in {periods} periods are more than {MAX_SUMS} sums");
-            return Ok(
-                Err(Problem::new(Code::BadQuery, detail).hint("use a later `from`, fewer nodes, or `by=month`")),
-            );
-        }
+        let edges_ms = self.calendar.edges_ms.get(periods.start..=periods.end).unwrap_or_default();
+        store.earnings_within(&earners, &owned.times, edges_ms)
+    }
 
-        let Some(sums) = store.earnings_within(&earners, &times, &self.calendar.edges_ms)? else {
-            return Ok(Err(too_many_rows()));
-        };
-        let Some(payouts) = self.payments(store, &sums, &payout_keys)? else {
-            return Ok(Err(too_many_rows()));
-        };
-
-        let notes = match self.owner {
-            Some(_) => owner_notes(&times, &self.calendar.times(), store.owners_known_since()?),
-            None => Vec::new(),
-        };
-        Ok(Ok(self.view(&sums, payouts, notes)))
+    /// `of_periods` has the caveats of all periods.
+    fn notes(&self, owned: &OwnedHistory, of_periods: &[BTreeSet<Caveat>]) -> Vec<String> {
+        let mut notes = caveats::notes(self.calendar.names.iter().map(String::as_str).zip(of_periods));
+        notes.extend_from_slice(&owned.notes);
+        notes
     }
 
     /// The first requested key that neither the state nor history knows.
@@ -366,23 +374,26 @@ impl Request {
             }
         }
 
-        Ok(OwnedHistory { times: all_times, payout_keys })
+        let notes = match self.owner {
+            Some(_) => owner_notes(&all_times, &period, store.owners_known_since()?),
+            None => Vec::new(),
+        };
+        Ok(OwnedHistory { times: all_times, notes, payout_keys })
     }
 
-    fn view(self, sums: &store::Earnings, payouts: Vec<Payment>, owner_notes: Vec<String>) -> Earnings {
-        let Calendar { by, zone_name, names, edges_ms } = self.calendar;
-        let mut notes = caveats::notes(names.iter().map(String::as_str).zip(&sums.caveats));
-        notes.extend(owner_notes);
+    /// The answer for the periods of `sums`, which begin with the period `first`.
+    fn view(&self, first: usize, sums: &store::Earnings, payouts: Vec<Payment>, notes: Vec<String>) -> Earnings {
+        let Calendar { by, zone_name, names, edges_ms } = &self.calendar;
 
         let spans = edges_ms.iter().zip(edges_ms.iter().skip(1));
         let mut periods = Vec::new();
-        for ((period, (&from_ms, &to_ms)), of_period) in names.into_iter().zip(spans).zip(&sums.caveats) {
+        for ((name, (&from_ms, &to_ms)), of_period) in names.iter().zip(spans).skip(first).zip(&sums.caveats) {
             let status = caveats::status(of_period);
-            periods.push(EarningsPeriod { period, from_ms, to_ms, status, total: Amounts::default() });
+            periods.push(EarningsPeriod { period: name.clone(), from_ms, to_ms, status, total: Amounts::default() });
         }
 
         let mut nodes = Vec::with_capacity(self.nodes.len());
-        for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.into_iter().zip(&sums.income) {
+        for (Node { earner, name, earned, lost_ms, .. }, income) in self.nodes.iter().zip(&sums.income) {
             let amounts: Vec<_> = income.iter().map(Amounts::of).collect();
             for (period, amounts) in periods.iter_mut().zip(&amounts) {
                 period.total = period.total.plus(*amounts);
@@ -390,8 +401,8 @@ impl Request {
             let total = amounts.iter().copied().fold(Amounts::default(), Amounts::plus);
             nodes.push(NodeEarnings {
                 node: earner.node.into(),
-                name,
-                earned,
+                name: name.clone(),
+                earned: *earned,
                 former: lost_ms.is_some(),
                 total,
                 periods: amounts,
@@ -400,8 +411,23 @@ impl Request {
 
         let total = nodes.iter().map(|node| node.total).fold(Amounts::default(), Amounts::plus);
         let status = periods.iter().map(|period| period.status).max().unwrap_or_default();
-        Earnings { by, tz: zone_name, periods, nodes, total, status, payouts, notes }
+        Earnings { by: *by, tz: zone_name.clone(), periods, nodes, total, status, payouts, notes }
     }
+}
+
+fn check_size(nodes: usize, periods: usize, format: Format) -> Result<(), Problem> {
+    let sums = nodes.saturating_mul(periods);
+    let max = if format == Format::Json { MAX_JSON_SUMS } else { MAX_CSV_SUMS };
+    if sums <= max {
+        return Ok(());
+    }
+
+    let problem = Problem::new(Code::BadQuery, format!("{nodes} nodes in {periods} periods are more than {max} sums"));
+    Err(if sums <= MAX_CSV_SUMS {
+        problem.hint("use `format=csv`, a later `from`, fewer nodes, or `by=month`").with("fits_csv", true)
+    } else {
+        problem.hint("use a later `from`, fewer nodes, or `by=month`")
+    })
 }
 
 fn too_many_rows() -> Problem {
@@ -438,30 +464,4 @@ fn owner_notes(times: &[Times], period: &Range<u64>, known_since_ms: u64) -> Vec
 /// Whether one of the times includes the whole period.
 fn covers(times: &[Range<u64>], period: &Range<u64>) -> bool {
     times.iter().any(|time| time.start <= period.start && period.end <= time.end)
-}
-
-enum Answer {
-    Json(Rendered),
-    Csv(Response),
-}
-
-fn render(earnings: &Earnings, owner: Option<NodeId>, format: Format) -> Result<Answer, Problem> {
-    if format == Format::Json {
-        return Ok(Answer::Json(Rendered::json(earnings)));
-    }
-
-    let body = Body::from(csv_file::lines(Some(Earnings::CSV_COLUMNS), earnings.csv_rows())?);
-
-    let subject = match (owner, earnings.nodes.as_slice()) {
-        (Some(owner), _) => format!("owner-{}", csv_file::word_for(&owner.to_string(), None)),
-        (None, [node]) => csv_file::word_for(&node.node, node.name.as_deref()),
-        (None, nodes) => format!("{}-nodes", nodes.len()),
-    };
-    let mut words = vec!["earnings", subject.as_str()];
-    match earnings.periods.as_slice() {
-        [first, .., last] => words.extend([first.period.as_str(), "to", last.period.as_str()]),
-        periods => words.extend(periods.iter().map(|only| only.period.as_str())),
-    }
-
-    Ok(Answer::Csv(csv_file::with_notes(csv_file::response(&words, body), &earnings.notes)))
 }
