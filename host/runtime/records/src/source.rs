@@ -370,7 +370,7 @@ mod tests {
         let author = NodeId([5; 32]);
         let numbers = [1, 6, 2, 5, 3, 4];
         let mut batches: Vec<_> = (0..).zip(numbers).map(|(index, number)| nth_seal(index, number, 2)).collect();
-        batches[3].records[1] = Record::new(author, b"mine".as_slice().into(), None).into();
+        batches[3].records[1] = Record::new(author, b"mine".to_vec(), None).into();
 
         // The follower lacks the first batch.
         let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
