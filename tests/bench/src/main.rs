@@ -31,10 +31,13 @@ mod memory;
 mod payout;
 mod pool;
 mod process;
+mod reads;
 mod records;
 mod requests;
+mod samples;
 mod settle;
 mod soak;
+mod storing_node;
 mod verifications;
 mod worker;
 
@@ -74,6 +77,8 @@ enum Command {
     Commits(commits::Options),
     /// Measure the processor time of a small read and of a command, beside a bare HTTP server and etcd.
     Requests(requests::Options),
+    /// Compare what every read route and read command costs on a small and on a large cluster.
+    Reads(reads::Options),
     /// Measure reads of a large pool, whole and unchanged, beside nginx.
     Pool(pool::Options),
     /// Stop one of three supers while the others settle rounds, and measure how long it needs to catch up.
@@ -130,6 +135,7 @@ fn run(command: Command) -> anyhow::Result<bool> {
         Command::Listed(options) => listed::run(&options)?,
         Command::Commits(options) => commits::run(&options)?,
         Command::Requests(options) => requests::run(&options).map(|()| true)?,
+        Command::Reads(options) => reads::run(&options).map(|()| true)?,
         Command::Pool(options) => pool::run(&options)?,
         Command::Absent(options) => absent::run(&options)?,
         Command::Records(options) => records::run(&options)?,

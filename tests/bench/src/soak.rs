@@ -91,7 +91,7 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
                 std::thread::sleep(PACE.saturating_sub(started.elapsed()));
             }
             let (key, stop) = followers.pop_front().context("no follower")?;
-            retry("a payout address", || set_payout_address(node, &key, &cluster))?;
+            retry("a payout address", || set_payout_address(node, &key.id().to_string(), &key, &cluster))?;
             drop(stop);
             followers.push_back(start_follower(options.count + joins, &supers, port, &events)?);
             if joins.is_multiple_of(JOINS_PER_PAYOUT) {
@@ -170,7 +170,7 @@ fn start_follower(number: u32, supers: &[SuperProcess], port: u16, events: &Even
     Ok((key, stop.drop_guard()))
 }
 
-/// Submits a record of a new author, and waits until it is sealed.
+/// Submits a record of a new author, and waits until it is ordered.
 pub(crate) fn submit_record(validator: &Site, cluster: &str, validity_ms: u64) -> Result<()> {
     let header = Header { cluster: cluster.into(), nonce: "1".into(), expires_ms: system_time_ms() + validity_ms };
     let body = serde_json::to_vec(&NodeKey::generate()?.envelope(RECORD_TYPE, &header.payload(b"a record")))?;
@@ -179,12 +179,17 @@ pub(crate) fn submit_record(validator: &Site, cluster: &str, validity_ms: u64) -
     Ok(())
 }
 
-pub(crate) fn set_payout_address(node: &SuperProcess, key: &NodeKey, cluster: &str) -> Result<()> {
-    let member = node.json(&format!("/v1/nodes/{}", key.id()))?;
-    let (sequence, expires_ms) = (member.get("next_owner_sequence"), system_time_ms() + VALIDITY_MS);
-    let address = format!("account-{}", key.id());
-    let payload = json!({ "cluster": cluster, "sequence": sequence, "expires_ms": expires_ms, "address": address });
-    let envelope = key.envelope(PAYOUT_ADDRESS_TYPE, payload.to_string().as_bytes());
+/// `signer` is the member's owner, or else the member itself.
+pub(crate) fn set_payout_address(node: &SuperProcess, member: &str, signer: &NodeKey, cluster: &str) -> Result<()> {
+    let view = node.json(&format!("/v1/nodes/{member}"))?;
+    let payload = json!({
+        "cluster": cluster,
+        "node": member,
+        "sequence": view.get("next_owner_sequence"),
+        "expires_ms": system_time_ms() + VALIDITY_MS,
+        "address": format!("account-{member}"),
+    });
+    let envelope = signer.envelope(PAYOUT_ADDRESS_TYPE, payload.to_string().as_bytes());
     node.send("/v1/payout-addresses", &serde_json::to_string(&envelope)?)
 }
 

@@ -6,19 +6,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use kernel::base::envelope::APPROVERS_TYPE;
-use kernel::base::limits::SIGNED_EXPIRY_MS;
-use net::cluster_time::system_time_ms;
-use net::keys::NodeKey;
-use serde_json::{Value, json};
 use test_cluster::kit::{Process, Site, TIMEOUT, Website, try_until};
 
 use super::Options;
-use super::reads::Sample;
 use crate::followers::{FollowerProcess, wait_for_first_turns};
 use crate::group::SUPERS;
 use crate::pool::CHECKS;
 use crate::process::{SuperProcess, retry};
+use crate::samples::{Sample, VALIDITY_MS, close_payout, newest_record, request_change};
 use crate::soak::{set_payout_address, start_validator, submit_record, text};
 
 /// The highest default of `round.ping_timeout_ms`.
@@ -26,9 +21,6 @@ const LONGEST_PING_TIMEOUT_MS: u64 = 2_000;
 /// Rounds between two statements. The floods begin only after the first statement that has the followers.
 const STATEMENT_ROUNDS: u64 = 5;
 const RECORDS: u32 = 20;
-/// Supers forget a record when it expires, so it must outlast the run.
-const VALIDITY_MS: u64 = SIGNED_EXPIRY_MS / 2;
-const PAYOUT: &str = "closed";
 /// Members beyond one page of a payout's rows need no payout address.
 const PAYOUT_ROWS: u32 = 1_000;
 
@@ -58,20 +50,21 @@ impl Network {
 
         let round = retry("the last round", || first.settled())? + options.rounds;
         for number in 0..options.members.min(PAYOUT_ROWS) {
-            retry("a payout address", || set_payout_address(first, &followers.key(number), &cluster))?;
+            let key = followers.key(number);
+            retry("a payout address", || set_payout_address(first, &key.id().to_string(), &key, &cluster))?;
         }
         for _ in 0..RECORDS {
             retry("a record", || submit_record(&site, &cluster, VALIDITY_MS))?;
         }
         let timeout = TIMEOUT + Duration::from_millis(2 * options.rounds * options.round_ms);
         try_until(timeout, "the rounds of history", || Ok(retry("the last round", || first.settled())? >= round))?;
-        retry("a payout", || first.send("/v1/payouts", &json!({ "name": PAYOUT, "after": "none" }).to_string()))?;
+        let payout = close_payout(first)?;
 
         let member = followers.key(0).id().to_string();
         let samples = vec![
-            ("digest", retry("a sealed record", || record_digest(first))?),
+            ("digest", text(&newest_record(first)?, "digest")?),
             ("key", member.clone()),
-            ("name", PAYOUT.to_owned()),
+            ("name", payout),
             ("node", member),
             ("number", request_change(first, &cluster)?.to_string()),
             ("round", round.to_string()),
@@ -79,30 +72,4 @@ impl Network {
         ];
         Ok(Self { supers, samples, validator: (site, validator), _followers: followers })
     }
-}
-
-fn record_digest(node: &SuperProcess) -> Result<String> {
-    text(node.json("/v1/records")?.pointer("/records/0").context("no record in /v1/records")?, "digest")
-}
-
-/// Makes payouts need an approval, and asks for one. Returns the number of the change request.
-fn request_change(node: &SuperProcess, cluster: &str) -> Result<u64> {
-    let key = NodeKey::generate()?;
-    let approvers = json!({
-        "cluster": cluster,
-        "expires_ms": system_time_ms() + VALIDITY_MS,
-        "version": 1,
-        "threshold": 1,
-        "keys": [{ "name": "approver", "key": key.id().to_string() }],
-        "require": ["payouts"],
-    });
-    let envelope = serde_json::to_string(&key.envelope(APPROVERS_TYPE, approvers.to_string().as_bytes()))?;
-    retry("the list of approvers", || node.operate("PUT", "/v1/approvers", &envelope))?;
-
-    retry("a change request", || {
-        // The super refuses the payout, and stores the request.
-        let refusal = node.send("/v1/payouts", &json!({ "name": "waiting", "after": PAYOUT }).to_string());
-        let number = node.json("/v1/approvers")?.pointer("/requests/0/number").and_then(Value::as_u64);
-        number.with_context(|| format!("no request in /v1/approvers after {refusal:?}"))
-    })
 }

@@ -1,7 +1,9 @@
 //! Turns the public reads of `openapi.json` into requests.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::Value;
+
+use crate::samples::{Sample, fill_route, parameters, read_operations};
 
 /// The query of a read with pages, unless it is in [`QUERIES`].
 const LARGEST_PAGE: &str = "limit=1000";
@@ -13,9 +15,6 @@ const QUERIES: [(&str, &str); 5] = [
     ("/v1/nodes", "limit=1000&sort=name"),
     ("/v1/records/watch", "after=0"),
 ];
-
-/// The name of a path parameter, and a value that exists in the cluster.
-pub(super) type Sample = (&'static str, String);
 
 /// A read that needs no token.
 pub(super) struct PublicRead {
@@ -29,27 +28,25 @@ pub(super) struct PublicRead {
 
 /// All public reads of an OpenAPI document. Fails if a path parameter has no sample.
 pub(super) fn public_reads(document: &Value, samples: &[Sample]) -> Result<Vec<PublicRead>> {
-    let paths = document.get("paths").and_then(Value::as_object).context("no `paths` in openapi.json")?;
     let mut reads = Vec::new();
-    for (route, methods) in paths {
+    for (route, operation) in read_operations(document)? {
         // The document's default allows requests without a token. Operations that need one override it.
-        let Some(operation) = methods.get("get").filter(|get| get.get("security").is_none()) else { continue };
+        if operation.get("security").is_some() {
+            continue;
+        }
 
-        let path =
-            samples.iter().fold(route.clone(), |path, (name, value)| path.replace(&format!("{{{name}}}"), value));
-        ensure!(!path.contains('{'), "a parameter of {route} has no sample: add one in `flood/network.rs`");
-
+        let path = fill_route(route, samples)?;
         let query = choose_query(route, operation);
         let target = if query.is_empty() { path } else { format!("{path}?{query}") };
-        reads.push(PublicRead { route: route.clone(), query, target });
+        reads.push(PublicRead { route: route.to_owned(), query, target });
     }
     ensure!(!reads.is_empty(), "openapi.json has no public read");
     Ok(reads)
 }
 
 fn choose_query(route: &str, operation: &Value) -> &'static str {
-    let mut parameters = operation.get("parameters").and_then(Value::as_array).into_iter().flatten();
-    let has_pages = parameters.any(|parameter| parameter.get("name").and_then(Value::as_str) == Some("limit"));
+    let has_pages =
+        parameters(operation).any(|parameter| parameter.get("name").and_then(Value::as_str) == Some("limit"));
     match QUERIES.into_iter().find(|(listed, _)| *listed == route) {
         Some((_, query)) => query,
         None if has_pages => LARGEST_PAGE,

@@ -1,19 +1,19 @@
 //! Supers, validators and followers as processes on loopback.
 
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use serde_json::{Value, json};
-use test_cluster::kit::{Process, Site, try_until};
+use serde_json::Value;
+use test_cluster::kit::try_until;
 use tokio::sync::Mutex;
 
 use super::client::{Authors, Client, FollowerApi};
 use super::{BODY_BYTES, Options, TIMEOUT};
 use crate::clients::{Throughput, random_bytes, run_clients};
-use crate::process::{SuperProcess, Usage, call, retry, run_node};
+use crate::process::{SuperProcess, Usage, retry};
+use crate::storing_node::StoringNode;
 
 const ROUND_MS: u64 = 1_000;
 const WARM_UP: Duration = Duration::from_secs(2);
@@ -44,17 +44,9 @@ impl Network {
         let status = first.json("/v1/status")?;
         let cluster = status.get("cluster").and_then(Value::as_str).context("no `cluster` in /v1/status")?.to_owned();
 
-        let mut validators = Vec::new();
-        for number in 1..=options.validators {
-            let validator = StoringNode::start(binary, folder, "validator", number, &supers)?;
-            let status = validator.json("/v1/status")?;
-            let body = json!({ "node": status.get("node"), "address": validator.site.grpc }).to_string();
-            retry("a validator to be added", || first.send("/v1/validators", &body))?;
-            validators.push(validator);
-        }
-
-        let followers =
-            (1..=options.followers).map(|number| StoringNode::start(binary, folder, "follower", number, &supers));
+        let validators = (1..=options.validators).map(|number| StoringNode::validator(binary, folder, number, &supers));
+        let validators = validators.collect::<Result<Vec<_>>>()?;
+        let followers = (1..=options.followers).map(|number| StoringNode::follower(binary, folder, number, &supers));
         let followers = followers.collect::<Result<Vec<_>>>()?;
 
         let network = Self { supers, validators, followers, cluster };
@@ -65,9 +57,7 @@ impl Network {
     /// The first records fail or are slow, because the nodes are still connecting and compiling the policy.
     async fn warm_up(&self) -> Result<()> {
         for node in self.storing_nodes() {
-            let bearer = format!("Bearer {}", node.token()?);
-            let headers = [("authorization", bearer.as_str()), ("content-type", "application/octet-stream")];
-            retry("a first record", || call(node.rest, "POST", "/v1/records?wait=sealed", &headers, "first"))?;
+            retry("a first record", || node.seal_record())?;
         }
 
         let clients = self.followers.len();
@@ -141,37 +131,6 @@ impl Network {
             try_until(TIMEOUT, &what, || Ok(number_at(&node.json("/v1/status")?, "/records_kept")? == ordered))?;
         }
         Ok(())
-    }
-}
-
-/// A validator or a follower.
-struct StoringNode {
-    site: Site,
-    rest: SocketAddr,
-    process: Process,
-}
-
-impl StoringNode {
-    fn start(binary: Option<&Path>, folder: &Path, role: &str, number: usize, supers: &[SuperProcess]) -> Result<Self> {
-        let site = Site::new(folder, &format!("{role}-{number}"));
-        let addresses: Vec<String> = supers.iter().map(|node| node.grpc.to_string()).collect();
-        site.configure(role, &addresses);
-        site.edit_config("[cluster]\n", &format!("[cluster]\nid = {:?}\n", SuperProcess::CLUSTER));
-        // Store all records, because the final check counts them.
-        site.add_config("[records]\nkeep_bytes = 0\n");
-
-        let rest: SocketAddr = site.api.trim_start_matches("http://").parse()?;
-        let mut process = run_node(binary, &site.folder)?;
-        process.wait_until("a node to start", || call(rest, "GET", "/v1/status", &[], "").is_ok())?;
-        Ok(Self { site, rest, process })
-    }
-
-    fn json(&self, route: &str) -> Result<Value> {
-        Ok(call(self.rest, "GET", route, &[], "")?.json)
-    }
-
-    fn token(&self) -> Result<String> {
-        Ok(std::fs::read_to_string(self.site.folder.join("data/admin.token"))?.trim().to_owned())
     }
 }
 
