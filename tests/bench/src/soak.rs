@@ -7,7 +7,8 @@
 use std::collections::VecDeque;
 use std::io::{BufRead as _, BufReader};
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::slice::from_ref;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -23,13 +24,14 @@ use raft::LogRetention;
 use rest::bus::Events;
 use serde_json::{Value, json};
 use test_cluster::followers::follower_settings;
-use test_cluster::kit::{Process, Site, Website, request, send_request};
+use test_cluster::kit::{Site, Website, request, send_request};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::figures::print_target;
 use crate::followers::own_address;
-use crate::process::{SuperProcess, retry, run_node};
+use crate::process::{SuperProcess, retry};
+use crate::storing_node::StoringNode;
 
 const ROUND_MS: u64 = 500;
 const CHECKS: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.0/8\"]\n\n\
@@ -67,7 +69,8 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let (dir, binary) = (tempfile::tempdir()?, options.binary.as_deref());
     let supers = SuperProcess::group_with(binary, dir.path(), ROUND_MS, options.supers, CHECKS)?;
     let first = supers.first().context("no super")?;
-    let validators = (1..=options.supers).map(|number| start_validator(binary, dir.path(), number, first));
+    let validators =
+        (1..=supers.len()).map(|number| StoringNode::validator(binary, dir.path(), number, from_ref(first)));
     let validators = validators.collect::<Result<Vec<_>>>()?;
     let cluster = text(&first.json("/v1/status")?, "cluster")?;
     // The service of each follower is at its own address.
@@ -84,10 +87,10 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
     let mut turns = supers.iter().zip(&validators).cycle();
     for period in 0..options.purges {
         let (mut sums, mut samples) = (vec![0.0_f64; supers.len()], 0.0_f64);
-        for (node, (validator, _)) in &mut turns {
+        for (node, validator) in &mut turns {
             for _ in 0..RECORDS_PER_JOIN {
                 let started = Instant::now();
-                retry("a record", || submit_record(validator, &cluster, VALIDITY_MS))?;
+                retry("a record", || submit_record(&validator.site, &cluster, VALIDITY_MS))?;
                 std::thread::sleep(PACE.saturating_sub(started.elapsed()));
             }
             let (key, stop) = followers.pop_front().context("no follower")?;
@@ -140,22 +143,6 @@ pub(crate) fn run(options: &Options) -> Result<bool> {
 
 pub(crate) fn text(object: &Value, name: &str) -> Result<String> {
     Ok(object.get(name).and_then(Value::as_str).with_context(|| format!("no `{name}` in {object}"))?.to_owned())
-}
-
-pub(crate) fn start_validator(
-    binary: Option<&Path>,
-    dir: &Path,
-    number: u16,
-    to: &SuperProcess,
-) -> Result<(Site, Process)> {
-    let site = Site::new(dir, &format!("validator-{number}"));
-    site.configure("validator", &[to.grpc.to_string()]);
-    site.add_config(&format!("id = \"{}\"\n", SuperProcess::CLUSTER));
-    let key = NodeKey::load_or_create(&site.folder.join("node.key"))?.0.id();
-    let process = run_node(binary, &site.folder)?;
-    let body = json!({ "node": key.to_string(), "address": site.grpc }).to_string();
-    retry("a validator to be added", || to.send("/v1/validators", &body))?;
-    Ok((site, process))
 }
 
 /// Starts a follower with a new key. It says goodbye when the guard is dropped.

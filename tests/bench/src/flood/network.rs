@@ -3,10 +3,11 @@
 
 use std::net::Ipv4Addr;
 use std::path::Path;
+use std::slice::from_ref;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use test_cluster::kit::{Process, Site, TIMEOUT, Website, try_until};
+use test_cluster::kit::{TIMEOUT, Website, try_until};
 
 use super::Options;
 use crate::followers::{FollowerProcess, wait_for_first_turns};
@@ -14,7 +15,8 @@ use crate::group::SUPERS;
 use crate::pool::CHECKS;
 use crate::process::{SuperProcess, retry};
 use crate::samples::{Sample, VALIDITY_MS, close_payout, newest_record, request_change};
-use crate::soak::{set_payout_address, start_validator, submit_record, text};
+use crate::soak::{set_payout_address, submit_record, text};
+use crate::storing_node::StoringNode;
 
 /// The highest default of `round.ping_timeout_ms`.
 const LONGEST_PING_TIMEOUT_MS: u64 = 2_000;
@@ -28,7 +30,7 @@ const PAYOUT_ROWS: u32 = 1_000;
 pub(super) struct Network {
     pub(super) supers: Vec<SuperProcess>,
     pub(super) samples: Vec<Sample>,
-    pub(super) validator: (Site, Process),
+    pub(super) validator: StoringNode,
     _followers: FollowerProcess,
 }
 
@@ -45,7 +47,7 @@ impl Network {
         // The service of each follower is at its own address.
         let (service, _) = Website::fixed("200 OK", "").start_thread(Ipv4Addr::UNSPECIFIED);
         let followers = FollowerProcess::with_services(options.members.into(), &supers, service.port())?;
-        let (site, validator) = start_validator(binary, dir, 1, first)?;
+        let validator = StoringNode::validator(binary, dir, 1, from_ref(first))?;
         wait_for_first_turns(first, options.members.into(), options.round_ms)?;
 
         let round = retry("the last round", || first.settled())? + options.rounds;
@@ -54,7 +56,7 @@ impl Network {
             retry("a payout address", || set_payout_address(first, &key.id().to_string(), &key, &cluster))?;
         }
         for _ in 0..RECORDS {
-            retry("a record", || submit_record(&site, &cluster, VALIDITY_MS))?;
+            retry("a record", || submit_record(&validator.site, &cluster, VALIDITY_MS))?;
         }
         let timeout = TIMEOUT + Duration::from_millis(2 * options.rounds * options.round_ms);
         try_until(timeout, "the rounds of history", || Ok(retry("the last round", || first.settled())? >= round))?;
@@ -70,6 +72,6 @@ impl Network {
             ("round", round.to_string()),
             ("slot", "reward".to_owned()),
         ];
-        Ok(Self { supers, samples, validator: (site, validator), _followers: followers })
+        Ok(Self { supers, samples, validator, _followers: followers })
     }
 }

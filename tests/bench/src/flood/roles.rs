@@ -59,10 +59,10 @@ pub(super) fn run(
     let (follower, follower_process) = start(options, dir, "follower", FOLLOWER_NAME, "", leader)?;
     let (light, light_process) = start(options, dir, "follower", "light", "[records]\nkeep = 'none'\n", leader)?;
     let (bootstrap, bootstrap_process) = start(options, dir, "bootstrap", "bootstrap", "", leader)?;
-    let (validator, validator_process) = &network.validator;
+    let validator = &network.validator.site;
     let mut targets = [
         Target::new("super", leader.rest, leader.pid(), SUPER_MIB)?,
-        Target::new("validator", address(validator)?, validator_process.id(), VALIDATOR_MIB)?,
+        Target::new("validator", network.validator.rest, network.validator.process.id(), VALIDATOR_MIB)?,
         Target::new("follower", address(&follower)?, follower_process.id(), FOLLOWER_MIB)?,
         Target::new("bootstrap", address(&bootstrap)?, bootstrap_process.id(), BOOTSTRAP_MIB)?,
     ];
