@@ -5485,6 +5485,9 @@ pub struct StoredRow {
     pub index: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub row: ::prost::bytes::Bytes,
+    /// If set, `row` is a command that orders records, as CBOR, with a digest in place of each author and payload.
+    #[prost(bool, tag = "3")]
+    pub is_outline: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditStartRequest {
@@ -5509,6 +5512,9 @@ pub struct AuditRoundsRequest {
     /// The last settled round in its state.
     #[prost(uint64, tag = "2")]
     pub settled: u64,
+    /// Whether the super may send outlines. A validator that lacks a record of one asks again without this.
+    #[prost(bool, tag = "3")]
+    pub takes_outlines: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AuditRounds {
