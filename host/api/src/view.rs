@@ -121,7 +121,7 @@ pub use policies::{
     FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, UploadView, replicas,
 };
 pub use pool::{
-    AddressFamily, EndpointOrigin, OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolState, PoolView,
+    AddressFamily, EndpointOrigin, OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolRest, PoolState, PoolView,
 };
 pub use queue::{Outdated, Queue, QueueEntry};
 pub use reach::{HistoryNeed, HistoryReach};

@@ -39,6 +39,17 @@ async fn the_pool_lists_the_services_that_passed_in_every_format() {
 }
 
 #[tokio::test]
+async fn a_sample_has_the_first_names_and_counts_the_rest() {
+    let mut rig = Rig::with_services("observe", RigOptions::default()).await;
+    rig.settle_checks(&[(1, NOT_FOUND), (2, STALE)]).await;
+
+    let sample = rig.read("/v1/pool?sample=1").await;
+    assert_eq!(sample["entries"].as_array().unwrap().len(), 1);
+    assert_eq!(sample["entries"][0]["name"], "follower-3");
+    assert_eq!(json!([sample["rest"], sample["candidates"]]), json!([{ "entries": 3, "old": 0 }, null]));
+}
+
+#[tokio::test]
 async fn the_tag_of_the_pool_changes_only_with_the_selected_entries() {
     let mut rig = Rig::with_services("observe", RigOptions::default()).await;
     rig.decide(Operation::SetClass { node: key(3).id(), class: 7 }).await;

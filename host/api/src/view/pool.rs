@@ -124,6 +124,33 @@ pub struct PoolView {
     pub candidates: Option<Vec<PoolCandidate>>,
     /// The endpoints, ordered by the members' public keys.
     pub entries: Vec<PoolEntryView>,
+    /// What the parameter `sample` has left out; absent without that parameter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rest: Option<PoolRest>,
+}
+
+/// The endpoints that a sample of the pool leaves out.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PoolRest {
+    /// Their number.
+    pub entries: usize,
+    /// The number of those that are `old`.
+    pub old: usize,
+}
+
+impl PoolView {
+    /// Keeps at most `size` entries, the first ones by name, and adds the others to `rest`. A sample has no candidates,
+    /// because an absence from it means no removal.
+    #[must_use]
+    pub fn sample(self, size: usize) -> Self {
+        let mut entries = crate::text::by_name(self.entries, |entry| entry.name.as_deref());
+        let mut rest = self.rest.unwrap_or_default();
+        for entry in entries.split_off(size.min(entries.len())) {
+            rest.entries += 1;
+            rest.old += usize::from(entry.old);
+        }
+        Self { entries, rest: Some(rest), scope: None, candidates: None, ..self }
+    }
 }
 
 /// An endpoint in the pool.

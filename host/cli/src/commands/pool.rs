@@ -59,9 +59,10 @@ impl Pool {
         if let Some(Command::Watch(watch)) = self.command {
             return watch.run().await;
         }
-        let answer = self.source.api()?.get(&self.selection.route()).await?;
         let output = self.source.output();
-        output.show(&answer, |pool| pool_text(pool, &self.selection, output.limit(None, TERMINAL_ROWS)))
+        let limit = output.limit(None, TERMINAL_ROWS);
+        let answer = self.source.api()?.get(&self.selection.sample_route(limit)).await?;
+        output.show(&answer, |pool| pool_text(pool, &self.selection, limit))
     }
 }
 
@@ -88,8 +89,10 @@ fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> St
     }
 
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
-    let shown = limit.unwrap_or(usize::MAX);
-    for entry in api::text::by_name(&pool.entries, |entry| entry.name.as_deref()).into_iter().take(shown) {
+    // A super of an earlier release has sent the whole pool.
+    let pool = pool.clone().sample(limit.unwrap_or(usize::MAX));
+    let rest = pool.rest.unwrap_or_default();
+    for entry in &pool.entries {
         columns.row([
             field(&entry.name),
             short(&entry.node),
@@ -101,12 +104,12 @@ fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> St
         ]);
     }
 
-    let more = match pool.entries.len().saturating_sub(shown) {
+    let more = match rest.entries {
         0 => String::new(),
         more => format!("and {more} more; a pipe or --json gets all\n"),
     };
-    let members = pluralize(&pool.entries.len(), "node", "nodes");
-    let old = match pool.entries.iter().filter(|entry| entry.old).count() {
+    let members = pluralize(&(pool.entries.len() + rest.entries), "node", "nodes");
+    let old = match pool.entries.iter().filter(|entry| entry.old).count() + rest.old {
         0 => String::new(),
         count => format!(", {count} of them without a current pass"),
     };

@@ -43,6 +43,7 @@ fn view(state: PoolState, entries: &[PoolEntryView]) -> PoolView {
         scope: None,
         candidates: None,
         entries: entries.into(),
+        rest: None,
     }
 }
 
@@ -338,6 +339,7 @@ fn a_shortened_list_ends_with_the_total() {
     let text = pool_text(&pool, &Selection::default(), Some(1));
     assert_eq!(text.lines().count(), 4);
     assert!(text.ends_with("and 2 more; a pipe or --json gets all\n3 nodes after round 9\n"), "{text}");
+    assert_eq!(pool_text(&pool.sample(1), &Selection::default(), Some(1)), text);
 }
 
 #[test]

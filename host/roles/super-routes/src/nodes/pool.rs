@@ -97,11 +97,12 @@ pub struct PoolSnapshot {
 struct Selection {
     format: PoolFormat,
     filter: Filter,
+    sample: Option<u16>,
 }
 
 impl Selection {
     fn is_filtered(&self) -> bool {
-        self.filter != Filter::default()
+        self.filter != Filter::default() || self.sample.is_some()
     }
 }
 
@@ -146,7 +147,10 @@ impl PoolSnapshot {
         let is_useful = !selection.is_filtered() || !entries.is_empty() || !candidates.is_empty();
 
         let scope = Some(self.members.scope(&selection.filter));
-        let view = PoolView { scope, entries, candidates: Some(candidates), ..head.clone() };
+        let mut view = PoolView { scope, entries, candidates: Some(candidates), ..head.clone() };
+        if let Some(size) = selection.sample {
+            view = view.sample(size.into());
+        }
         let (body, content) = render_with_digest(selection.format, view);
         let tag = etag(selection.format, &head, content);
 
@@ -175,7 +179,7 @@ impl PoolSnapshot {
 fn render_with_digest(format: PoolFormat, view: PoolView) -> (Rendered, Digest) {
     if format == PoolFormat::Json {
         // This body also has the round, which the digest must not cover.
-        let content = json_digest(&(&view.scope, &view.entries, &view.candidates));
+        let content = json_digest(&(&view.scope, &view.entries, &view.candidates, view.rest));
         return (render(format, view), content);
     }
 
@@ -218,6 +222,8 @@ pub struct PoolQuery {
     /// Only members that passed at an address of this family.
     #[param(inline)]
     pub family: Option<AddressFamily>,
+    /// Only this number of entries, for a table: the first ones by name, in that order. `rest` counts the others.
+    pub sample: Option<u16>,
     /// `json` is the default. `http_sd` is an array for the HTTP service discovery of Prometheus, with the labels
     /// `__meta_pingward_node`, `_name`, `_class`, `_scheme`, `_ip`, `_path`, `_server_name` and `_label_KEY`.
     /// `lines` has one `host:port` per line. `urls` is a mirror list with one URL per line, whose order changes daily.
@@ -288,7 +294,7 @@ pub async fn pool(
 ) -> Result<impl IntoResponse, Problem> {
     let labels = query.label.unwrap_or_default();
     let filter = Filter { class: query.class, family: query.family, labels, list: query.list };
-    let selection = Selection { format: query.format.unwrap_or_default(), filter };
+    let selection = Selection { format: query.format.unwrap_or_default(), filter, sample: query.sample };
 
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let (has_leader, now_ms) = leader_and_time(&app.part);
@@ -383,6 +389,7 @@ fn read_head(state: &Cluster, pool: &PoolSnapshot, has_leader: bool, now_ms: u64
         scope: None,
         candidates: None,
         entries: Vec::new(),
+        rest: None,
     }
 }
 
