@@ -443,7 +443,6 @@ fn read_bytes(from: &mut dyn Read, len: usize, max: usize) -> Result<Vec<u8>, St
 
 #[cfg(test)]
 mod tests {
-    use redb::TableHandle as _;
 
     use super::*;
 

@@ -8,7 +8,7 @@ use kernel::points::payout::PayoutRow;
 use kernel::points::payout::coverage::{Candidate, Coverage};
 use store::{Store, StoreError};
 
-use super::MAX_SUMS;
+use super::MAX_JSON_SUMS;
 use crate::access::own::OwnNodes;
 
 /// The rows of a payout that agree in these fields are one payment.
@@ -54,7 +54,7 @@ pub(super) fn read(
             let key = PaymentKey { address: row.address.as_str().into(), returned: payout.is_returned(position) };
             groups.entry(key).or_default().push(row);
         }
-        if row_count > MAX_SUMS {
+        if row_count > MAX_JSON_SUMS {
             return Ok(None);
         }
 
