@@ -13,20 +13,31 @@ fn order_of(records: &[Record]) -> Order {
 
 #[test]
 fn an_outline_and_the_records_give_the_same_order() {
-    let [first, second, other] = ["a", "b", "c"].map(|body| record(&key(1), body));
-    let unsigned = Record::new(first.author, first.payload.clone(), None);
-    let order = order_of(&[first.clone(), second.clone(), unsigned]);
+    let unsigned = Record::new(id(&key(2)), b"{}\nb".to_vec(), None);
+    let records = vec![record(&key(1), "a"), unsigned];
+    let order = order_of(&records);
 
     let outline = OrderOutline::from_cbor(&OrderOutline::of(order.clone()).to_cbor()).unwrap();
-    assert_eq!(outline.fill(&[other, second, first]), Some(order));
+    assert_eq!(outline.fill(records), Some(order));
 }
 
 #[test]
-fn no_other_record_fills_an_outline() {
+fn no_other_records_fill_an_outline() {
     let [first, second] = ["a", "b"].map(|body| record(&key(1), body));
-    let outline = OrderOutline::of(order_of(&[first.clone(), second]));
+    let outline = OrderOutline::of(order_of(&[first.clone(), second.clone()]));
 
-    for other in [record(&key(1), "c"), record(&key(2), "b")] {
-        assert_eq!(outline.clone().fill(&[first.clone(), other]), None);
+    let other_author = Record::new(id(&key(2)), second.payload.clone(), second.signature);
+    let other_payload = Record::new(second.author, first.payload.clone(), second.signature);
+    let other_signature = Record::new(second.author, second.payload.clone(), first.signature);
+    for other in [other_author, other_payload, other_signature] {
+        assert_eq!(outline.clone().fill(vec![first.clone(), other]), None);
     }
+    assert_eq!(outline.fill(vec![second, first]), None);
+}
+
+#[test]
+fn an_outline_cannot_multiply_a_stored_record() {
+    let stored = record(&key(1), "a");
+    let outline = OrderOutline::of(order_of(&[stored.clone(), stored.clone()]));
+    assert_eq!(outline.fill(vec![stored]), None);
 }

@@ -91,12 +91,10 @@ fn read_page(store: &Store, mut position: Position) -> Result<Page, StoreError> 
     Ok(page)
 }
 
-/// A row stays if it is smaller than its outline, so that no page exceeds its limit.
 fn replace_with_outline(stored: &mut pb::StoredRow) -> Result<(), StoreError> {
-    let Command::Order(order) = unpack_command(&(LogIndex(stored.index), &stored.row))? else { return Ok(()) };
-    let outline = OrderOutline::of(*order).to_cbor();
-    if outline.len() < stored.row.len() {
-        stored.row = outline.into();
+    let command = unpack_command(&(LogIndex(stored.index), &stored.row))?;
+    if let Command::Order(order) = command {
+        stored.row = OrderOutline::of(*order).to_cbor().into();
         stored.is_outline = true;
     }
     Ok(())
@@ -174,10 +172,7 @@ mod tests {
         let start = Position { applied: meta.applied, settled: meta.settled, takes_outlines: true };
 
         let records = [1, 2, 3].map(large_record);
-        let repeated = order(&vec![Record::new(NodeId([1; 32]), vec![0; 10], None); 200]);
-        for order in [order(&records), repeated] {
-            cluster.apply(Command::Order(Box::new(order)));
-        }
+        cluster.apply(Command::Order(Box::new(order(&records))));
         cluster.settle(0);
         store_log(&mut cluster, &store);
 
@@ -188,9 +183,8 @@ mod tests {
         assert!(size(&whole) - size(&outlined) > 3 * (32 << 10));
 
         let first = &outlined[0].commands[0];
-        assert!(first.is_outline && first.row.len() < 200, "{} bytes", first.row.len());
-        assert_eq!(OrderOutline::from_cbor(&first.row).unwrap().fill(&records), Some(order(&records)));
-        assert_eq!(outlined[0].commands[1], whole[0].commands[1], "this row is smaller than its outline");
+        assert!(first.is_outline && first.row.len() < 100, "{} bytes", first.row.len());
+        assert_eq!(OrderOutline::from_cbor(&first.row).unwrap().fill(records.to_vec()), Some(order(&records)));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use super::work::Interruption;
 pub(super) struct OwnRecords(pub(super) Weak<Records>);
 
 impl OwnRecords {
-    /// The command of a row; `None` if the row is an outline, and one of its records is not stored here. `next_batch` is
+    /// The command of a row; `None` if the row is an outline, and the stored batch does not have its records. `next_batch` is
     /// the number that the command would give to its batch.
     pub(super) fn command(&self, row: pb::StoredRow, next_batch: u64) -> Result<Option<Command>, Interruption> {
         if !row.is_outline {
@@ -27,7 +27,7 @@ impl OwnRecords {
         let outline =
             OrderOutline::from_cbor(&row.row).map_err(|error| Interruption::undecodable(&error.to_string()))?;
         match self.of_batch(next_batch) {
-            Ok(records) => Ok(outline.fill(&records).map(|order| Command::Order(Box::new(order)))),
+            Ok(records) => Ok(outline.fill(records).map(|order| Command::Order(Box::new(order)))),
             Err(error) => {
                 tracing::warn!(batch = next_batch, %error, "cannot read a batch; getting its records from the leader");
                 Ok(None)
