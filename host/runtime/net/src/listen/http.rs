@@ -97,8 +97,10 @@ pub fn http2_bounded(calls: u32) -> http2::Builder<TokioExecutor> {
 /// An HTTP/2 server for the API.
 fn http2_for_api(is_proxy: bool) -> http2::Builder<TokioExecutor> {
     let mut builder = http2_bounded(CALLS);
-    // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
     if is_proxy {
+        // h2 counts invalid calls over the whole life of a connection, so one client could use up any limit.
+        builder.max_local_error_reset_streams(None::<usize>);
+        // A ping waits behind the answers that a slow client has not read yet. A proxy has many such clients.
         builder
             .keep_alive_timeout(UNREAD_TIMEOUT)
             .initial_connection_window_size(PROXY_WINDOW_BYTES)

@@ -237,26 +237,52 @@ fn upload(stream: u32, bytes: usize, piece_bytes: usize) -> Vec<u8> {
     frames
 }
 
-/// A node finds all these frames at once, as after a pause. Returns the first answer, or why the node has ended the
-/// connection.
-async fn first_answer(proxies: TrustedProxies, frames: &[u8]) -> Result<String, String> {
+/// Opens a connection on which the node finds all these frames at once, as after a pause.
+async fn connect_with(proxies: TrustedProxies, frames: &[u8]) -> DuplexStream {
     let (node_end, mut client) = duplex(1 << 20);
     client.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
     client.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
     client.write_all(frames).await.unwrap();
     let _closed = serve(node_end, proxies);
+    client
+}
 
+/// The payload of the next frame of this kind, or why the node has ended the connection.
+async fn next_frame(client: &mut DuplexStream, kind: u8) -> Result<Vec<u8>, String> {
     loop {
         let mut head = [0; 9];
         client.read_exact(&mut head).await.unwrap();
         let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
         client.read_exact(&mut payload).await.unwrap();
-        match head[3] {
-            DATA => return Ok(String::from_utf8(payload).unwrap()),
-            GOAWAY => return Err(String::from_utf8(payload.split_off(8)).unwrap()),
-            _ => {}
+        if head[3] == kind {
+            return Ok(payload);
+        }
+        if head[3] == GOAWAY {
+            return Err(String::from_utf8(payload.split_off(8)).unwrap());
         }
     }
+}
+
+async fn first_answer(proxies: TrustedProxies, frames: &[u8]) -> Result<String, String> {
+    let mut client = connect_with(proxies, frames).await;
+    Ok(String::from_utf8(next_frame(&mut client, DATA).await?).unwrap())
+}
+
+/// Calls `GET http://a/<` 2,000 times, and waits for each refusal.
+async fn call_invalid_paths(proxies: TrustedProxies) -> Result<(), String> {
+    let mut client = connect_with(proxies, &[]).await;
+    for stream in (1..4_000).step_by(2) {
+        let call = frame(HEAD, END_HEADERS | END_STREAM, stream, b"\x82\x86\x04\x02/<\x01\x01a");
+        client.write_all(&call).await.unwrap();
+        next_frame(&mut client, RESET).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn invalid_calls_close_no_connection_of_a_proxy() {
+    assert_eq!(call_invalid_paths(TrustedProxies::default()).await.unwrap_err(), "too_many_internal_resets");
+    assert_eq!(call_invalid_paths(peer_as_proxy()).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
