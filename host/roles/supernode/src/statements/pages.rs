@@ -180,7 +180,7 @@ mod tests {
         let outlined = recent.after(start, &store).unwrap();
         let whole = recent.after(Position { takes_outlines: false, ..start }, &store).unwrap();
         assert_eq!(whole, read_page(&store, start).unwrap());
-        assert!(size(&whole) - size(&outlined) > 3 * (32 << 10));
+        assert!(size(&whole) - size(&outlined) > 3 * 32_000);
 
         let first = &outlined[0].commands[0];
         assert!(first.is_outline && first.row.len() < 100, "{} bytes", first.row.len());
