@@ -4,6 +4,7 @@
 //! [matches](PoolBasis::matches). So no command has to announce that it changes the pool. A new field of [`Meta`] or of a
 //! member counts unless it is listed here.
 
+use crate::members::admission::KeyStatus;
 use crate::members::owner::OwnerData;
 use crate::members::{Member, NodeTable};
 use crate::policies::interface::Slot;
@@ -37,9 +38,11 @@ impl PoolBasis {
             ..state.meta.clone()
         };
 
-        // A wallet has the status of its key, such as that it is expelled.
-        let with_status = state.wallets.iter().filter(|(_, wallet)| wallet.status.is_some());
-        let wallets = with_status.map(|(key, wallet)| (*key, wallet.clone())).collect();
+        // A wallet says whether its key is expelled or replaced. An admitted key counts like any other until it joins.
+        let barred = state.wallets.iter().filter(|(_, wallet)| {
+            wallet.status.as_deref().is_some_and(|status| !matches!(status, KeyStatus::Admitted(_)))
+        });
+        let wallets = barred.map(|(key, wallet)| (*key, wallet.clone())).collect();
         let policies = state.active(Slot::Check).into_iter().map(|(digest, row)| (digest, row.clone())).collect();
 
         let mut context = State { meta, numbers: state.numbers.clone(), wallets, policies, ..State::default() };
@@ -88,6 +91,7 @@ fn without_payments(member: &Member) -> Member {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::members::admission::Terms;
     use crate::members::owner::OwnerAction;
     use crate::transcripts::world::{World, node};
     use crate::{Amount, Command, NodeId, Operation, testing};
@@ -128,6 +132,15 @@ mod tests {
         let action = OwnerAction::SetPayoutAddress { address: Some("bank 1".into()) };
         let request = world.owner_request(node("B"), action);
         assert!(keeps_basis(&mut world, request));
+    }
+
+    #[test]
+    fn keys_that_have_not_joined_are_not_copied() {
+        let mut world = cluster();
+        let admit = Operation::Admit { node: node("E"), terms: Terms { class: 0, owner: None, endpoint: None } };
+        world.apply(testing::operate(admit, "test", world.now_ms)).reply.unwrap();
+        assert!(world.state.key_status(&node("E")).is_some());
+        assert!(PoolBasis::of(&world.state).state().wallets.is_empty());
     }
 
     #[test]
