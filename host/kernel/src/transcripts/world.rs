@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
 use crate::base::limits::{SEATS, SEQUENCE_MAX};
+use crate::checks::pool_basis::PoolBasis;
 use crate::members::owner::{OwnerAction, OwnerChange, OwnerRequest};
 use crate::members::{Member, QueueState};
 use crate::operator::idempotency::request_digest;
@@ -138,6 +139,18 @@ impl World {
         assert!(self.replica == self.state, "two replicas differ");
         assert!(self.stored_rows.load() == self.state, "the stored rows do not restore the state");
         self.check_balances();
+        self.check_pool_basis();
+    }
+
+    /// Supers derive the pool from its basis, so no rule of the pool may read a row that the basis lacks.
+    fn check_pool_basis(&self) {
+        let [whole, basis] = [&self.state, &PoolBasis::of(&self.state).state()].map(|state| {
+            let entries = state.pool().into_iter().map(|it| (*it.node, it.endpoint, it.address, it.is_old));
+            let outlooks =
+                state.members.iter().map(|(node, it)| (state.may_return(node, it), state.has_failing_service(it)));
+            (entries.collect::<Vec<_>>(), outlooks.collect::<Vec<_>>(), state.old_pool())
+        });
+        assert_eq!(basis, whole, "the pool's basis lacks a row");
     }
 
     fn check(&mut self, outcome: &Outcome, settles: bool) {
