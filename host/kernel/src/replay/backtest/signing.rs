@@ -10,7 +10,7 @@ use crate::policies::interface::{Fault, FaultKind, Policy, Tariff};
 use crate::records::certificate::Verdict;
 use crate::records::order::{Batch, BatchContents};
 use crate::records::review::{RecordFault, Review, evaluate_batch, verdicts};
-use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RowWrite, State};
+use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RoundId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.
 const MAX_EXAMPLES: usize = 1_000;
@@ -32,14 +32,15 @@ impl PastBatch {
     /// Like [`PastBatch::replay`], but settles no members, for policies that do not read the facts about authors.
     ///
     /// This assumes that each settlement was accepted, and that each author could pay the fee. A wrong assumption
-    /// shows: the round is settled again, or the validators' signatures do not fit the batch.
+    /// shows: the round is settled again or comes after `last_round`, or the validators' signatures do not fit the batch.
     pub fn replay_without_members(
         state: &mut State,
+        last_round: RoundId,
         index: LogIndex,
         command: &Command,
     ) -> Result<Option<Self>, NeedsMembers> {
         if let Command::Settle(settle) = command {
-            if settle.round != state.meta.settled.next() {
+            if settle.round != state.meta.settled.next() || settle.round > last_round {
                 return Err(NeedsMembers);
             }
             state.settle_without_members(settle, &mut Effects::new(index, Mode::Replayed));

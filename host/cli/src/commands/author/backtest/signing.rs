@@ -8,7 +8,7 @@ use commands::text::NONE;
 use kernel::records::certificate::Verdict;
 use kernel::records::review::RecordFault;
 use kernel::replay::backtest::signing::{NeedsMembers, PastBatch, SigningScore, VerdictCounts};
-use kernel::{NodeId, State};
+use kernel::{NodeId, RoundId, State};
 use serde_json::{Value, json};
 
 use super::candidates::Candidate;
@@ -74,7 +74,7 @@ impl SigningReport {
             if settles_members {
                 batches.extend(PastBatch::replay(&mut state, index, &command));
             } else {
-                match PastBatch::replay_without_members(&mut state, index, &command) {
+                match PastBatch::replay_without_members(&mut state, RoundId(self.rounds.1), index, &command) {
                     Ok(batch) => batches.extend(batch),
                     Err(NeedsMembers) => return Ok(false),
                 }

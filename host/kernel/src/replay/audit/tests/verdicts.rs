@@ -147,7 +147,9 @@ fn replay_without_members(cluster: &Cluster) -> Result<(State, usize), NeedsMemb
     let mut state = State::default();
     let mut batches = 0;
     for (command, after) in &cluster.log {
-        batches += usize::from(PastBatch::replay_without_members(&mut state, after.meta.applied, command)?.is_some());
+        let batch =
+            PastBatch::replay_without_members(&mut state, cluster.state.meta.settled, after.meta.applied, command)?;
+        batches += usize::from(batch.is_some());
     }
     Ok((state, batches))
 }
@@ -169,8 +171,18 @@ fn batches_are_replayed_without_members_until_history_differs() {
     assert!(!unsigned.apply(unsigned.seal_of(2, 0, 1)));
     assert_eq!(replay_without_members(&unsigned).err(), Some(NeedsMembers));
 
+    // Only the cluster refuses the first record, so its batch 5 has the second one.
+    let mut charging = cluster.clone();
+    for fee in [u32::MAX, 0] {
+        charging.state.meta.tariff.record_fee = fee;
+        charging.order_record();
+    }
+    charging.accept(charging.seal_of(5, 0, 3));
+    assert_eq!(replay_without_members(&charging).err(), Some(NeedsMembers));
+
     let stale = Settle { settings_version: 99, ..cluster.decide("ssss") };
     assert!(!cluster.apply(Command::Settle(Box::new(stale))));
+    assert_eq!(replay_without_members(&cluster).err(), Some(NeedsMembers), "history ends before the retry");
     cluster.rounds(1, "ssss");
     assert_eq!(replay_without_members(&cluster).err(), Some(NeedsMembers));
 }
