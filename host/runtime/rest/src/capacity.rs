@@ -56,7 +56,7 @@ pub struct Capacity {
     pub explanations: ReadLimiter,
     /// Reads of the complete state: counts of members for metrics, and the state's digest.
     pub counts: ReadLimiter,
-    /// Dry runs of policies, fits of the forecast and trees of statements; each uses a core for seconds.
+    /// Dry runs of policies, fits of the forecast and trees of earlier statements; each uses a core for seconds.
     pub replays: ReadLimiter,
     pub compression: ReadLimiter,
 }

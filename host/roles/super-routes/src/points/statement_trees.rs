@@ -12,7 +12,6 @@ use rest::store_failed;
 use store::Store;
 
 use crate::App;
-use crate::response::Freshness;
 
 /// A sealed statement with its tree.
 pub type SealedTree = Arc<(SignedStatement, StatementTree)>;
@@ -70,9 +69,11 @@ impl StatementTrees {
             return Ok(tree);
         }
 
-        let read =
-            app.history(Freshness::LOCAL, move |store| store.sealed_statement(latest, round), |signed, _| signed);
-        let signed = read.await?.body.ok_or_else(|| no_statement(round))?;
+        // The latest statement is one row, and need not wait behind long reads of history.
+        let limiter = if round == latest.round { &app.capacity.lists } else { &app.capacity.history };
+        let store = Arc::clone(&app.part.store);
+        let found = limiter.run(app.capacity_timeout(), move || store.sealed_statement(latest, round)).await?;
+        let signed = found.map_err(store_failed)?.ok_or_else(|| no_statement(round))?;
         if let Some(tree) = self.stored(signed.statement.round) {
             return Ok(tree);
         }
@@ -108,4 +109,35 @@ fn build(signed: SignedStatement, state: &State) -> Result<SealedTree, Problem> 
 fn no_statement(round: RoundId) -> Problem {
     Problem::new(Code::NoStatement, format!("history has no statement of round {round} or an earlier round"))
         .hint("ask for a later round; to keep more history, raise history.max_bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use kernel::Settings;
+    use store::Disk;
+    use supernode::test_cluster::TestCluster;
+
+    use super::*;
+
+    fn statement_of(state: &State) -> SignedStatement {
+        SignedStatement { statement: StatementTree::of(state).statement, signatures: Vec::new() }
+    }
+
+    #[test]
+    fn a_tree_is_built_once_and_only_from_the_state_of_its_statement() {
+        let without_history = Store::open(&Disk::memory(), u64::MAX).unwrap();
+        let mut cluster = TestCluster::new(Settings::default(), 3);
+        let state = Arc::new(cluster.state.clone());
+        let cached = CachedTree::default();
+
+        let built = cached.get_or_build(&without_history, statement_of(&state), Some(Arc::clone(&state))).unwrap();
+        let again = cached.get_or_build(&without_history, statement_of(&state), None).unwrap();
+        assert!(Arc::ptr_eq(&built, &again));
+
+        cluster.settle(0);
+        for wrong in [None, Some(state)] {
+            assert!(cached.get_or_build(&without_history, statement_of(&cluster.state), wrong).is_err());
+        }
+        assert!(cached.get(cluster.state.meta.settled).is_none());
+    }
 }
