@@ -224,6 +224,19 @@ async fn a_replica_that_catches_up_stores_a_keyframe_for_every_256_rounds() {
     }
 }
 
+#[test]
+fn large_clusters_store_keyframes_more_often() {
+    for (members, expected) in [(5_999, vec![256]), (6_000, vec![128, 256]), (12_000, vec![64, 128, 192, 256])] {
+        let due = (1..=256).filter(|round| {
+            let Command::Settle(mut settlement) = settle(*round) else { panic!("no settlement") };
+            settlement.report.presence = vec![0; members];
+            let payload = EntryPayload::Normal(Command::Settle(settlement).into());
+            crate::keyframes::is_due_after(&RaftEntry { payload, ..entry(0) })
+        });
+        assert_eq!(due.collect::<Vec<_>>(), expected, "{members} members");
+    }
+}
+
 #[tokio::test]
 async fn entries_in_the_state_are_never_truncated() {
     let mut opened = Disks::memory().start(BlockingMode::Inline);
