@@ -248,6 +248,15 @@ impl ApiClient {
         Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
     }
 
+    /// Like [`Self::get`], with a `parameter` that selects a part of the answer. A super of 0.15.0 refuses parameters that
+    /// it does not know, and is then asked for the whole answer.
+    pub async fn get_at_least(&self, route: &str, parameter: &str) -> Result<Value, Failure> {
+        match self.get(&with_parameter(route, parameter)).await {
+            Err(failure) if is_bad_request(&failure) => self.get(route).await,
+            answer => answer,
+        }
+    }
+
     /// Like [`Self::get`], for commands that alerts name. Without a leader and a read level, it reads the super's own
     /// state, and says so.
     pub async fn get_even_without_leader(&self, route: &str) -> Result<Value, Failure> {

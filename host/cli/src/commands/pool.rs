@@ -61,7 +61,12 @@ impl Pool {
         }
         let output = self.source.output();
         let limit = output.limit(None, TERMINAL_ROWS);
-        let answer = self.source.api()?.get(&self.selection.sample_route(limit)).await?;
+        let api = self.source.api()?;
+        let route = self.selection.route();
+        let answer = match limit {
+            Some(size) => api.get_at_least(&route, &format!("sample={size}")).await?,
+            None => api.get(&route).await?,
+        };
         output.show(&answer, |pool| pool_text(pool, &self.selection, limit))
     }
 }
@@ -89,7 +94,7 @@ fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> St
     }
 
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
-    // A super of an earlier release has sent the whole pool.
+    // A super of 0.15.0 sends the whole pool.
     let pool = pool.clone().sample(limit.unwrap_or(usize::MAX));
     let rest = pool.rest.unwrap_or_default();
     for entry in &pool.entries {

@@ -231,6 +231,7 @@ pub(crate) mod tests {
         })
     }
 
+    /// A server that sends each answer with its field `status`, or else with 200.
     pub(crate) fn serve(answer: fn(&str) -> Value) -> ApiClient {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let api = ApiClient::url(&listener.local_addr().unwrap().to_string()).unwrap();
@@ -238,8 +239,10 @@ pub(crate) mod tests {
             for mut stream in listener.incoming().flatten() {
                 let lines = BufReader::new(&stream).lines().map_while(Result::ok);
                 let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-                let body = answer(head[0].split(' ').nth(1).unwrap()).to_string();
-                write!(stream, "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
+                let body = answer(head[0].split(' ').nth(1).unwrap());
+                let status = body["status"].as_u64().unwrap_or(200);
+                let body = body.to_string();
+                write!(stream, "HTTP/1.1 {status} Status\r\ncontent-length: {}\r\n\r\n{body}", body.len()).unwrap();
             }
         });
         api

@@ -18,7 +18,7 @@ pub use text::{node_text, nodes_text};
 
 use crate::block_on;
 use crate::client::pages::List;
-use crate::client::{ApiClient, key_batches, query_parameters};
+use crate::client::{ApiClient, decode, key_batches, query_parameters};
 use crate::failure::Failure;
 use crate::options::output::Format;
 use crate::options::pages::{Listing, PageOptions};
@@ -191,8 +191,10 @@ async fn read_uptimes(api: &ApiClient, nodes: &[NodeView]) -> Result<Option<Upti
     let batches = key_batches(nodes, |node| node.node.to_string());
     let mut all = Uptimes::default();
     for (_, keys) in batches {
-        let Some(part) = api.read_if_offered::<Uptimes>(&format!("{ROUTE}?{keys}")).await? else { return Ok(None) };
-        all.uptimes.extend(part.uptimes);
+        match api.get_at_least(ROUTE, &keys).await {
+            Err(failure) if failure.is_refusal() => return Ok(None),
+            answer => all.uptimes.extend(decode::<Uptimes>(&answer?)?.uptimes),
+        }
     }
     Ok(Some(all))
 }
@@ -216,11 +218,25 @@ fn sort_field(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::text::testing::KEY;
 
     #[test]
     fn a_name_can_begin_or_end_with_a_wildcard() {
         assert!(["home-1", "home-*", "*.org", "*07*"].iter().all(|text| display_name(text).is_ok()));
         assert!(["a*b", "*A*", "a b*"].iter().all(|text| display_name(text).is_err()));
+    }
+
+    #[tokio::test]
+    async fn a_super_that_refuses_keys_is_asked_for_all_uptimes() {
+        let api = crate::client::pages::tests::serve(|target| {
+            if target.contains("keys=") {
+                serde_json::json!({ "status": 400, "code": "bad_query", "detail": "unknown field `keys`" })
+            } else {
+                serde_json::json!({ "uptimes": { KEY: 75 } })
+            }
+        });
+        let nodes = [NodeView { node: KEY.into(), ..NodeView::default() }];
+        assert!(read_uptimes(&api, &nodes).await.unwrap().unwrap().uptimes.contains_key(KEY));
     }
 
     #[test]

@@ -25,17 +25,11 @@ pub struct Selection {
 
 impl Selection {
     pub fn route(&self) -> String {
-        self.sample_route(None)
-    }
-
-    /// With a `size`, the route has only that number of entries.
-    pub fn sample_route(&self, size: Option<usize>) -> String {
         let query = query_parameters(&[
             ("class", &self.class.map(|class| class.to_string())),
             ("label", &LabelFilter::parameter(&self.labels)),
             ("list", &self.list),
             ("family", &self.family.map(|family| family.name().into())),
-            ("sample", &size.map(|size| size.to_string())),
         ]);
         format!("/v1/pool{}", query.replacen('&', "?", 1))
     }
