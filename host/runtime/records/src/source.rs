@@ -12,12 +12,13 @@ use api::hint;
 use api::problem::{Code, Problem};
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
+use kernel::records::record_set::RecordSet;
 use kernel::{ClusterId, LogIndex, NodeId};
 use rest::capacity::blocking;
 use rest::records::InIncarnation;
 use rest::watch::{After, BATCHES_PER_PAGE, Page, RecordPosition, Remark, Source, Start, end_of_batch, is_gap};
 use rest::{Answer, store_failed};
-use store::{Records, StoreError};
+use store::{PassedBatch, Records, StoreError};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use wire::records::record_with_shared_proofs;
@@ -133,8 +134,8 @@ impl Source for LocalStore {
             let Some(sync) = sync else { return Ok(None) };
             let page = read_stores(&sync, move |sync| next_page(sync, after, author)).await?;
             Ok(match &mut self.export {
-                Some(export) => page.and_then(|page| export.admit(page)),
-                None => page,
+                Some(export) => page.and_then(|(page, passed)| export.admit(page, &passed)),
+                None => page.map(|(page, _)| page),
             })
         })
     }
@@ -201,16 +202,23 @@ async fn changed<T>(value: &mut watch::Receiver<T>) {
     }
 }
 
+/// A page, and the stored records that a filter by author has passed for it.
+type FilteredPage = (Page, RecordSet);
+
 /// The next records after a position. After the last ones of an incarnation come those of the next one.
-fn next_page(sync: &RecordSync, after: RecordPosition, author: Option<NodeId>) -> Result<Option<Page>, StoreError> {
+fn next_page(
+    sync: &RecordSync,
+    after: RecordPosition,
+    author: Option<NodeId>,
+) -> Result<Option<FilteredPage>, StoreError> {
     let incarnations = sync.incarnations();
     let named = incarnations.iter().position(|genesis| after.genesis.is_none_or(|named| named == *genesis));
 
     for (index, genesis) in incarnations.iter().enumerate().skip(named.unwrap_or(0)) {
         let from = if Some(index) == named { after } else { RecordPosition::OLDEST }.within(*genesis);
         let Some(store) = sync.stores().get(*genesis) else { continue };
-        if let Some(page) = page_of_store(sync, &store, from, author)? {
-            return Ok(Some(Page { has_gap: page.has_gap || named.is_none(), ..page }));
+        if let Some((page, passed)) = page_of_store(sync, &store, from, author)? {
+            return Ok(Some((Page { has_gap: page.has_gap || named.is_none(), ..page }, passed)));
         }
     }
     Ok(None)
@@ -221,7 +229,7 @@ fn page_of_store(
     store: &Records,
     after: RecordPosition,
     author: Option<NodeId>,
-) -> Result<Option<Page>, StoreError> {
+) -> Result<Option<FilteredPage>, StoreError> {
     let position_of = |sealed_at, index| RecordPosition { sealed_at, index, ..after };
     // A client that reconnects may have received only a part of the batch at `after`.
     let begun = if after.index < u32::MAX { store.sealed_at(after.sealed_at)? } else { None };
@@ -240,7 +248,12 @@ fn page_of_store(
     let Some(last) = batches.last().map(|batch| position_of(batch.log_index, u32::MAX)) else { return Ok(None) };
 
     let mut records = Vec::new();
+    let mut passed = RecordSet::default();
     for batch in batches.iter().filter(|batch| !sync.is_withdrawn(&batch.certificate.attestation)) {
+        if author.is_some() {
+            passed.insert(store.genesis(), batch.sequences());
+        }
+
         let proofs = batch.proofs();
         for (index, sealed) in (0..).zip(&batch.records) {
             let position = position_of(batch.log_index, index);
@@ -251,18 +264,24 @@ fn page_of_store(
             }
         }
     }
-    Ok(Some(Page { has_gap, records, last }))
+    Ok(Some((Page { has_gap, records, last }, passed)))
 }
 
 /// A page without records that passes the next batches, if the index shows that they have no record of an author.
-fn skip_other_authors(store: &Records, after: RecordPosition, author: &NodeId) -> Result<Option<Page>, StoreError> {
+fn skip_other_authors(
+    store: &Records,
+    after: RecordPosition,
+    author: &NodeId,
+) -> Result<Option<FilteredPage>, StoreError> {
     let mut has_gap = false;
     let mut last = after;
-    for (sealed_at, previous) in store.seals_without(author, after.sealed_at)? {
+    let mut passed = RecordSet::default();
+    for PassedBatch { sealed_at, previous, sequences } in store.seals_without(author, after.sealed_at)? {
         has_gap |= is_gap(last, previous);
         last = RecordPosition { sealed_at, index: u32::MAX, ..after };
+        passed.insert(store.genesis(), sequences);
     }
-    Ok((last != after).then_some(Page { has_gap, records: Vec::new(), last }))
+    Ok((last != after).then_some((Page { has_gap, records: Vec::new(), last }, passed)))
 }
 
 #[cfg(test)]
@@ -379,12 +398,37 @@ mod tests {
 
         let mut pages = Vec::new();
         let mut position = end_of_batch(LogIndex(1)).within(GENESIS);
-        while let Some(page) = next_page(&sync, position, Some(author)).unwrap() {
+        while let Some((page, _)) = next_page(&sync, position, Some(author)).unwrap() {
             let sequences: Vec<u64> = page.records.iter().map(|(_, view)| view.sequence).collect();
             pages.push((page.last.sealed_at.0, sequences, page.has_gap));
             position = page.last;
         }
         assert_eq!(pages, [(30, vec![], true), (40, vec![10], false), (60, vec![], false)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_export_of_one_author_does_not_miss_the_records_of_others() {
+        let author = NodeId([5; 32]);
+        let mut batches = [1, 2].map(|number| batch(GENESIS, number, 2));
+        batches[1].records[1] = Record::new(author, b"mine".to_vec(), None).into();
+        let sync = follower_sync(RecordStores::on_disk(&Disk::memory(), GENESIS).unwrap());
+        sync.store(&batches).unwrap();
+
+        // The node does not report the batches as readable, so the export counts them as late arrivals.
+        let (node, mut source) = new_node();
+        node.sync.send_replace(Some(sync));
+        source.begin_export().await.unwrap();
+
+        let mut sequences = Vec::new();
+        let mut position = RecordPosition::OLDEST;
+        while let Some(page) = source.page(position, Some(author)).await.unwrap() {
+            sequences.extend(page.records.iter().map(|(_, view)| view.sequence));
+            position = page.last;
+        }
+        assert_eq!(sequences, [4]);
+
+        let remarks = source.finish_export(Start::certain(RecordPosition::OLDEST)).await.unwrap();
+        assert!(remarks.iter().all(|remark| *remark == Remark::Unconfirmed), "{remarks:?}");
     }
 
     #[tokio::test(start_paused = true)]

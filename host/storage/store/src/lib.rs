@@ -45,7 +45,7 @@ pub use log::log_entry::{LogEntry, Payload};
 pub use log::progress::{Exclusion, Progress};
 pub use log::{Identity, LogChange, LogFile, LogHead};
 pub use page::{Direction, Page, Seek};
-pub use records::{KEEP_SIGNED_ROOTS, PendingBatch, RecordTotals, Records, SealResult, SignPermission};
+pub use records::{KEEP_SIGNED_ROOTS, PassedBatch, PendingBatch, RecordTotals, Records, SealResult, SignPermission};
 pub use state::Store;
 pub use state::account::{AccountLine, signed_points};
 pub use state::audit::{HistoryRows, PackedCommand, PackedRound, unpack_command, unpack_state};

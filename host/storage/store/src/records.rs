@@ -49,6 +49,7 @@ pub(crate) use open_files::OpenFiles;
 use parking_lot::{Mutex, RwLock};
 pub use pending::{PendingBatch, SignPermission};
 pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
+pub use search::PassedBatch;
 use segments::Segments;
 use view::View;
 

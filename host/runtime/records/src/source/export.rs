@@ -30,6 +30,8 @@ pub(crate) struct Export {
     newest_seal: LogIndex,
     before: Inventory,
     read: RecordSet,
+    /// The records that a filter by author has passed.
+    passed: RecordSet,
 }
 
 impl Export {
@@ -58,13 +60,20 @@ impl Export {
             before.own.stored.remove(sync.stores().current().genesis(), 0..=u64::MAX);
         }
 
-        Ok(Self { sync, elsewhere, is_confirmed, due, newest_seal, before, read: RecordSet::default() })
+        Ok(Self {
+            sync,
+            elsewhere,
+            is_confirmed,
+            due,
+            newest_seal,
+            before,
+            read: RecordSet::default(),
+            passed: RecordSet::default(),
+        })
     }
 
     /// Counts a page as read. `None` if the export ends before it; otherwise a slow client would never reach an end.
-    ///
-    /// The records of other authors do not count as read. They are omissions only if they arrive or go during the export.
-    pub(super) fn admit(&mut self, page: Page) -> Option<Page> {
+    pub(super) fn admit(&mut self, page: Page, passed: &RecordSet) -> Option<Page> {
         let current = self.sync.stores().current().genesis();
         let genesis = page.last.genesis.unwrap_or(current);
         let records: RecordSet =
@@ -76,12 +85,15 @@ impl Export {
         }
 
         self.read = std::mem::take(&mut self.read).union(&records);
+        self.passed = std::mem::take(&mut self.passed).union(passed);
         Some(page)
     }
 
     pub(super) async fn finish(self, start: Start) -> Result<Vec<Remark>, Problem> {
         let after = inventory(&self.sync, &self.elsewhere).await?;
-        let omissions = Omissions::of(&self.due, &self.read, &self.before, &after);
+        // The index also passes the batches of withdrawn sets, which the inventory lists as missing or given up.
+        let read = self.passed.without(&after.missing).without(&after.given_up).union(&self.read);
+        let omissions = Omissions::of(&self.due, &read, &self.before, &after);
         let older = read_stores(&self.sync, move |sync| records_before(sync, start)).await?;
         let deleted = omissions.deleted.without(&older);
         let given_up = omissions.given_up.without(&older);

@@ -119,7 +119,7 @@ mod tests {
         let mut position = start.after;
         let mut records = Vec::new();
         let mut has_gap = false;
-        while let Some(page) = next_page(sync, position, None).unwrap() {
+        while let Some((page, _)) = next_page(sync, position, None).unwrap() {
             let wanted = page.records.iter().filter(|(at, view)| !start.skips(*at, view.sequence, end));
             records.extend(wanted.map(|(_, view)| view.sequence));
             has_gap |= page.has_gap;

@@ -24,6 +24,17 @@ use crate::{Direction, Seek};
 /// Maximum number of seals that [`Records::seals_without`] returns.
 const MAX_SEALS: usize = 1_000;
 
+/// A sealed batch that was not read.
+#[derive(Clone, Debug)]
+pub struct PassedBatch {
+    /// Log index of its seal.
+    pub sealed_at: LogIndex,
+    /// Log index of the previous seal.
+    pub previous: LogIndex,
+    /// The sequence numbers of its records.
+    pub sequences: RangeInclusive<u64>,
+}
+
 /// Where a record is stored.
 #[derive(Clone, Copy)]
 struct Place {
@@ -96,9 +107,9 @@ impl Records {
         })
     }
 
-    /// The next seals after a log index, for as long as their batches have no record of an author. Each comes with the
-    /// log index of its previous seal. No batch is read. The list can end earlier, also before its first item.
-    pub fn seals_without(&self, author: &NodeId, after: LogIndex) -> Result<Vec<(LogIndex, LogIndex)>, StoreError> {
+    /// The next seals after a log index, for as long as their batches have no record of an author. No batch is read.
+    /// The list can end earlier, also before its first item.
+    pub fn seals_without(&self, author: &NodeId, after: LogIndex) -> Result<Vec<PassedBatch>, StoreError> {
         let condition = Condition::Key(IndexKind::Authors, author_key(author));
 
         self.read_batches(|open| {
@@ -118,13 +129,13 @@ impl Records {
                 if nearest.is_some_and(|sequence| head.sequences().contains(&sequence)) {
                     break;
                 }
-                seals.push((at, head.previous));
+                seals.push(PassedBatch { sealed_at: at, previous: head.previous, sequences: head.sequences() });
                 last = at;
             }
 
             // A batch that was pruned meanwhile may have lost its entries in the index.
             let pruned = open.view().tally()?.pruned;
-            Ok(if seals.first().is_some_and(|(at, _)| *at <= pruned) { Vec::new() } else { seals })
+            Ok(if seals.first().is_some_and(|batch| batch.sealed_at <= pruned) { Vec::new() } else { seals })
         })
     }
 }
