@@ -9,6 +9,8 @@ use crate::text::{Columns, field, pluralize, sentence, short, time};
 
 /// Spaces between two columns.
 const GAP: usize = 2;
+/// Number of nodes that a terminal shows, as in `pingward nodes`.
+const TERMINAL_NODES: usize = 100;
 
 /// The name of a kind of points, and its part of a sum.
 type Kind = (&'static str, fn(&Amounts) -> i64);
@@ -146,9 +148,15 @@ fn nodes_table(answer: &Earnings, width: Option<usize>) -> (String, Vec<String>)
         remarks.push(format!("earlier: {span}; --csv FILE has every {}", answer.by.name()));
     }
 
+    let hidden = width.map_or(0..0, |_| TERMINAL_NODES..answer.nodes.len());
+    if !hidden.is_empty() {
+        let nodes = pluralize(&hidden.len(), "more node", "more nodes");
+        remarks.push(format!("the total includes {nodes}; a pipe or --csv FILE gets all"));
+    }
+
     let headings: Vec<_> = ["node"].into_iter().chain(columns.iter().map(|column| column.heading.as_str())).collect();
     let mut table = Columns::new(&headings);
-    for (at, label) in labels.into_iter().enumerate() {
+    for (at, label) in labels.into_iter().enumerate().filter(|(at, _)| !hidden.contains(at)) {
         table.row([label].into_iter().chain(columns.iter().map(|column| field(&column.points.get(at).copied()))));
     }
 
@@ -286,6 +294,17 @@ balance today, not yet claimed or paid out: 14 points
 2027-01-01: history was deleted
 ",
         );
+    }
+
+    #[test]
+    fn a_terminal_shows_a_hundred_nodes_and_the_total_of_all() {
+        let answer = earnings(250, 1, Amounts { rewards: 10, points: 10, ..Amounts::default() });
+        let rows = |shown: &str| shown.lines().filter(|line| line.starts_with("home-")).count();
+        assert_eq!(rows(&text(&answer, None)), 250);
+
+        let shown = text(&answer, Some(80));
+        assert_eq!(rows(&shown), 100);
+        assert!(shown.contains(" 2500\n") && shown.contains("the total includes 150 more nodes;"), "{shown}");
     }
 
     #[test]
