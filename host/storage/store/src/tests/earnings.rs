@@ -13,6 +13,7 @@ use test_support::seeds;
 
 use super::draw::Draw;
 use super::player::{Player, Step};
+use super::reads::{BEFORE_ALL_LINES, read_all_pages};
 use super::statements::{SMALL, stored};
 use super::{PLENTY, commit};
 use crate::disk::file_format::read_history_size;
@@ -194,6 +195,23 @@ fn any_period_is_exact_while_its_rounds_are_stored_and_says_so_if_it_is_not() {
         divided += story.check(&small, &edges_ms).iter().filter(|found| found.contains(&Caveat::DividedSum)).count();
     }
     assert!(divided > 0);
+}
+
+#[test]
+fn an_account_that_passes_rounds_by_their_subtotals_has_all_points() {
+    let story = Story::week();
+    for store in [PLENTY, SMALL].map(|bytes| stored(&story.steps, bytes, StatementLimits::default())) {
+        for earner in story.earners().into_iter().step_by(seeds(5, 1, 1)) {
+            let Earner { node, member } = earner;
+            let lines = read_all_pages(BEFORE_ALL_LINES, |seek| store.lines(node, member, seek, 7).unwrap());
+            let points = [LineKind::Reward, LineKind::Deduction].map(|kind| {
+                lines.iter().filter(|item| item.line.kind == kind).map(|item| item.line.points.0).sum::<i64>()
+            });
+
+            let income = story.model(earner, &[0, u64::MAX])[0];
+            assert_eq!(points, [income.rewards, -income.deductions], "{node}");
+        }
+    }
 }
 
 #[test]
