@@ -5485,7 +5485,7 @@ pub struct StoredRow {
     pub index: u64,
     #[prost(bytes = "bytes", tag = "2")]
     pub row: ::prost::bytes::Bytes,
-    /// If set, `row` is a command that orders records, as CBOR, with a digest in place of each author and payload.
+    /// If set, `row` is a command that orders records, as CBOR, with one digest in place of the records.
     #[prost(bool, tag = "3")]
     pub is_outline: bool,
 }

@@ -12,9 +12,9 @@ pub fn program() -> PathBuf {
     if let Some(path) = std::env::var_os(format!("CARGO_BIN_EXE_{PROGRAM}")) {
         return path.into();
     }
-    // Only `cargo test` sets that variable. Test programs are in `deps`, below the folder of the other programs.
+    // Only `cargo test` sets that variable. Test programs lie below the folder of the other programs.
     let own = std::env::current_exe().unwrap();
-    own.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).unwrap().join(PROGRAM)
+    own.ancestors().skip(1).map(|folder| folder.join(PROGRAM)).find(|file| file.is_file()).unwrap()
 }
 
 /// The path of the first installed program, if any.
