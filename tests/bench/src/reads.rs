@@ -27,7 +27,7 @@ pub(crate) struct Options {
     /// Listed members of the small and of the large cluster.
     #[arg(long, value_delimiter = ',', default_values_t = [200, 20_000], value_parser = value_parser!(u32).range(10..=20_000))]
     nodes: Vec<u32>,
-    /// Their rounds of history, before the rounds with checks and rewards. Each takes half a second.
+    /// Their minimum rounds of history, before the rounds with checks and rewards. Each takes half a second.
     #[arg(long, value_delimiter = ',', default_values_t = [10, 100], value_parser = value_parser!(u32).range(5..=100_000))]
     rounds: Vec<u32>,
     /// Their records.
@@ -111,7 +111,7 @@ fn measure_cluster(options: &Options, size: Size) -> Result<Results> {
     }
     reads.retain(|read| options.only.is_empty() || options.only.iter().any(|text| read.name.contains(text)));
 
-    eprintln!("measuring {} reads with {} nodes", reads.len(), size.nodes);
+    eprintln!("measuring {} reads with {} nodes and {} rounds", reads.len(), size.nodes, network.node.settled()?);
     Ok(reads.iter().map(|read| (read.name.clone(), measure_read(&network, read, options.runs))).collect())
 }
 

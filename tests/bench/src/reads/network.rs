@@ -7,7 +7,7 @@ use std::path::Path;
 use std::slice::from_ref;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use config::Role;
 use serde_json::{Value, json};
 use test_cluster::kit::{TIMEOUT, Website, try_until};
@@ -21,9 +21,14 @@ use crate::storing_node::StoringNode;
 
 /// The shortest round that a super allows. Rounds without checks can be that short with any number of members.
 const SHORT_ROUND_MS: u64 = 500;
-/// Rounds with checks last long enough for this rate.
+/// The first rounds with checks last long enough for this rate.
 const CHECKS_PER_MS: u64 = 2;
 const PAID_ROUNDS: usize = 3;
+/// After this many rounds, too few paid ones mean that rounds are too short. The first two still have the old length.
+const TRIED_ROUNDS: u64 = 6;
+const LONGEST_ROUND_MS: u64 = 60_000;
+/// The longest round that a super allows. No round ends while the reads are measured.
+const PAUSE_MS: u64 = 3_600_000;
 /// Members with the same owner and the same label `provider`. It is the same in both clusters, and so are their answers.
 const GROUP: u32 = 10;
 /// The label `batch` is a member's number modulo this. Batch 1 is down, 2 is banned, and 3 is in maintenance.
@@ -96,8 +101,8 @@ impl Network {
         self.wait_for_history(listed_round, size.rounds.into())?;
 
         let shadow = self.start_shadow()?;
-        let round_ms = (u64::from(size.nodes) / CHECKS_PER_MS).max(2 * SHORT_ROUND_MS);
-        let earlier = self.pay_members(size.nodes, round_ms)?;
+        let round_ms = self.pay_members(size.nodes)?;
+        let earlier = self.node.settled()?;
         self.operate("bans add --label batch=b2 --for 1d --reason benchmark --yes")?;
         self.operate("maintenance add --label batch=b3 --for 1h --reason benchmark --yes")?;
         let round = self.pause_rounds(round_ms)?;
@@ -184,26 +189,49 @@ impl Network {
         text(policies.pointer(&pointer).with_context(|| format!("no {pointer} in /v1/policies"))?, field)
     }
 
-    /// Turns checks on, and waits for rounds in which most members are paid. Returns the last settled round.
-    fn pay_members(&self, count: u32, round_ms: u64) -> Result<u64> {
-        self.operate(&format!("cluster set round.interval_ms {round_ms} --yes"))?;
+    /// Turns checks on, and waits for rounds in which most members are paid. Returns the length of these rounds, which
+    /// is longer with a debug build or on a busy machine.
+    fn pay_members(&self, count: u32) -> Result<u64> {
+        let mut round_ms = (u64::from(count) / CHECKS_PER_MS).max(2 * SHORT_ROUND_MS);
+        self.set_round_length(round_ms)?;
         // With `enforce`, the follower would be down, because it has no service.
         self.operate("cluster set checks.mode observe --yes")?;
 
         let first = self.node.settled()?;
-        try_until(TIMEOUT + Duration::from_millis(10 * round_ms), "rounds in which most checks pass", || {
-            let rounds = retry("the rounds", || self.node.rounds(first, self.node.settled()?))?;
+        while !self.wait_for_paid_rounds(first, count, round_ms)? {
+            ensure!(
+                round_ms < LONGEST_ROUND_MS,
+                "the super cannot check {count} members in rounds of {round_ms} ms: use a release build, or lower --nodes"
+            );
+            round_ms *= 2;
+            self.set_round_length(round_ms)?;
+        }
+        Ok(round_ms)
+    }
+
+    /// Whether enough rounds after `first` have paid most members, within [`TRIED_ROUNDS`] from now.
+    fn wait_for_paid_rounds(&self, first: u64, count: u32, round_ms: u64) -> Result<bool> {
+        let last = retry("the last round", || self.node.settled())? + TRIED_ROUNDS;
+        let mut is_paid = false;
+        try_until(TIMEOUT + Duration::from_millis(TRIED_ROUNDS * round_ms), "rounds with checks", || {
+            let settled = retry("the last round", || self.node.settled())?;
+            let rounds = retry("the rounds", || self.node.rounds(first, settled))?;
             let paid = rounds.iter().filter(|round| !round.suspect && 2 * round.passed >= u64::from(count));
-            Ok(paid.count() >= PAID_ROUNDS)
+            is_paid = paid.count() >= PAID_ROUNDS;
+            Ok(is_paid || settled >= last)
         })?;
-        self.node.settled()
+        Ok(is_paid)
+    }
+
+    fn set_round_length(&self, round_ms: u64) -> Result<()> {
+        self.operate(&format!("cluster set round.interval_ms {round_ms} --yes"))
     }
 
     /// Returns the last round, once the validator has checked it.
     fn pause_rounds(&self, round_ms: u64) -> Result<u64> {
-        self.operate("cluster set round.interval_ms 1h --yes")?;
+        self.set_round_length(PAUSE_MS)?;
         // The rounds that are already open keep their length.
-        try_until(TIMEOUT, "the last short round", || {
+        try_until(TIMEOUT + Duration::from_millis(5 * round_ms), "the last short round", || {
             let status = retry("the status", || self.node.json("/v1/status"))?;
             let [now_ms, settled_ms] = ["time_ms", "settled_ms"].map(|name| status.get(name).and_then(Value::as_u64));
             let (now_ms, settled_ms) = now_ms.zip(settled_ms).context("no times in /v1/status")?;
