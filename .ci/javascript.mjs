@@ -94,6 +94,20 @@ assertType('AuthorFacts', facts);
 assert.deepEqual(new sdk.SubmittedRecord({ facts }, 0).facts, facts);
 assert.throws(() => seen.SubmittedRecord.facts, /needs `"authors": true`/);
 
+// Policies use numbers. A 64-bit integer of the contract is a BigInt, or a number in projects with componentize-qjs 0.4.
+for (const integer of [BigInt, Number]) {
+  const round = { number: integer(1), nowMs: integer(2), elapsedMs: integer(3), intervalMs: integer(4), population: 1 };
+  const extra = [{ name: 'number.x', values: [integer(sdk.Extra.NO_NUMBER)] }];
+  serve.ban(spy).judge('{}', round, { ...members, earned: [integer(5)], data: [integer(6)], extra }, new Uint8Array());
+  const { Round: all, Row: row } = seen;
+  assert.deepEqual([all.number, all.nowMs, all.elapsedMs, all.intervalMs, row.earned, row.data], [1, 2, 3, 4, 5, 6]);
+  assert.deepEqual([all.earned, all.data, all.extra[0].values], [[5], [6], [sdk.Extra.NO_NUMBER]]);
+
+  const rule = { ...spy, prepareOne() {}, judgeReply: (reply) => ({ outcome: 1, value: reply.receivedUs - reply.sentUs }) };
+  const [verdict] = serve.check(rule).judge('{}', [{ sentUs: integer(2), receivedUs: integer(9) }]);
+  assert.equal(verdict.value, integer(7));
+}
+
 const json = (text, pointer) => new sdk.SubmittedRecord({ body: sdk.bytesOf(text) }, 0).json(pointer);
 const body = '{"kind":"nöte","a/b~":[1,null],"":true}';
 for (const [pointer, value] of [['/kind', 'nöte'], ['/a~1b~0/0', 1], ['/a~1b~0/1', null], ['/', true]]) {

@@ -129,7 +129,11 @@ export function check(rule, name, version, write) {
     judge(config, replies) {
       return told(() => {
         asked(rule, config);
-        return replies.map((reply) => verdict(rule.judgeReply(new Reply(reply))));
+        return replies.map((reply) => {
+          // componentize-qjs expects a 64-bit integer in the type in which it passes one: a BigInt from version 0.5 on.
+          const toInteger = typeof reply.sentUs === 'bigint' ? BigInt : Number;
+          return verdict(rule.judgeReply(new Reply(reply)), toInteger);
+        });
       });
     },
   };
@@ -154,12 +158,16 @@ function request({ method = '', path = '', headers = {}, body = '', replyBytes =
   };
 }
 
-function verdict({ outcome, reason = 0, value = 0, ...unknown }) {
+function verdict({ outcome, reason = 0, value = 0, ...unknown }, toInteger) {
   rejectUnknown('verdict', unknown);
   if (!Number.isSafeInteger(value)) {
     throw new TypeError(`the verdict's value is ${value}; it must pass Number.isSafeInteger`);
   }
-  return { outcome: whole("the verdict's outcome", outcome, 2), reason: whole("the verdict's reason", reason, 65535), value };
+  return {
+    outcome: whole("the verdict's outcome", outcome, 2),
+    reason: whole("the verdict's reason", reason, 65535),
+    value: toInteger(value),
+  };
 }
 
 /** A misspelt field would otherwise get its default value unnoticed. */
@@ -192,12 +200,14 @@ function slot(rule, name, version, write, decide, each, outputs) {
         const n = round.population;
         checkLengths(members, memory, n, memoryBytes);
 
-        const all = { ...round, ...members };
+        const columns = withNumbers(members);
+        const all = Object.defineProperties({ ...round }, Object.getOwnPropertyDescriptors(columns));
+        for (const key of ['number', 'nowMs', 'elapsedMs', 'intervalMs']) all[key] = Number(round[key]);
         rule.before?.(all);
 
         const out = outputs(n);
         const decideOne = rule[each];
-        const row = new Row(members, 0);
+        const row = new Row(columns, 0);
         const { buffer, byteOffset } = memory;
         for (let i = 0; i < n; i++) {
           const block = memoryBytes > 0 ? new DataView(buffer, byteOffset + i * memoryBytes, memoryBytes) : null;
@@ -209,6 +219,17 @@ function slot(rule, name, version, write, decide, each, outputs) {
         return { ...out.decision(), memory };
       });
     },
+  };
+}
+
+/** Converts the 64-bit columns from BigInts to numbers. Few policies read `earned` or `data`, so those wait until then. */
+function withNumbers(members) {
+  let earned, data;
+  return {
+    ...members,
+    get earned() { return (earned ??= members.earned.map(Number)); },
+    get data() { return (data ??= members.data.map(Number)); },
+    extra: members.extra.map(({ name, values }) => ({ name, values: values.map(Number) })),
   };
 }
 

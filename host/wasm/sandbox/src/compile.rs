@@ -113,7 +113,7 @@ pub struct CompileLimits {
 
 impl Default for CompileLimits {
     fn default() -> Self {
-        // JavaScript with QuickJS (1.7 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
+        // JavaScript with QuickJS (1.6 MB) takes 5 s and 256 MiB. A compiler that is not optimised needs many times as
         // long.
         let cpu_s = if cfg!(debug_assertions) { 200 } else { 20 };
         Self { memory_bytes: 1 << 30, cpu_s, wall: Duration::from_secs(COMPILE_S), threads: 1, has_low_priority: true }
