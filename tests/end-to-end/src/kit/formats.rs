@@ -4,6 +4,7 @@
 mod checks;
 mod level_13;
 mod level_14;
+mod level_15;
 
 use std::path::{Path, PathBuf};
 
@@ -147,6 +148,7 @@ pub fn check_format(number: u32) {
     match number {
         14 => level_13::check_features(&site.api),
         15 => level_14::check_features(&site.api),
+        16 => level_15::check_features(&site.api),
         _ => {}
     }
 
