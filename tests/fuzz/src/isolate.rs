@@ -32,6 +32,8 @@ pub(crate) fn run_in_child() -> Result<(), String> {
     // The test runner names each thread after its test.
     let (test, note) = (std::thread::current().name().unwrap().to_owned(), tempfile::NamedTempFile::new().unwrap());
     let mut child = Command::new(std::env::current_exe().unwrap());
+    // A backtrace would push the cause out of the report.
+    child.env("RUST_BACKTRACE", "0");
     let output = child.args(["--exact", &test, "--nocapture"]).env(NOTE, note.path()).output().unwrap();
     let input = std::fs::read_to_string(note.path()).unwrap();
     if !output.status.success() || input.is_empty() {

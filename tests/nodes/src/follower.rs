@@ -556,7 +556,7 @@ async fn a_super_that_is_not_running_yet_is_dialled_until_it_is() {
     let to = PeerAddress { key: None, host: address.ip().to_string(), port: address.port() };
     let mut follower = start(settings(2, to));
     let view = follower.wait_for_view(|view| view.failed.is_some()).await;
-    assert!(view.failed.unwrap().contains("is that node running"));
+    assert!(view.failed.unwrap().contains("check that the node runs"));
 
     let mut stub = StubSuper::on(TcpListener::bind(address).await.unwrap(), 1, Limits::GRPC);
     stub.welcome().await;

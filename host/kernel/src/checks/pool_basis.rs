@@ -126,7 +126,7 @@ mod tests {
         let claim = testing::claim(node("A"), 1, Amount::All, world.now_ms);
         assert!(keeps_basis(&mut world, Command::Claim(claim)));
 
-        let transfer = testing::transfer(node("A"), node("B"), 1, 1, world.now_ms);
+        let transfer = testing::transfer(node("A"), node("B"), 1, 2, world.now_ms);
         assert!(keeps_basis(&mut world, Command::Transfer(transfer)));
 
         let action = OwnerAction::SetPayoutAddress { address: Some("bank 1".into()) };

@@ -263,6 +263,7 @@ fn config(reservation: Reservation, pool: Option<PoolingAllocationConfig>, paral
         WasmFeatures::GC,
         WasmFeatures::FUNCTION_REFERENCES,
         WasmFeatures::CM_ASYNC,
+        WasmFeatures::CM_MAP,
     ] {
         config.wasm_features(feature, false);
     }

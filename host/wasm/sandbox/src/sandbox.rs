@@ -239,6 +239,9 @@ impl Guest {
                 FaultKind::Fuel,
                 format!("it used up its {} units of fuel: an endless loop, or too much work", limits.fuel),
             ),
+            Some(Trap::HostcallFuelExhausted) => {
+                (FaultKind::Output, format!("it passed more than {} bytes of data to the host", limits.output_bytes))
+            }
             Some(Trap::Interrupt) => {
                 (FaultKind::Deadline, format!("it took longer than {} ms of wall clock", limits.deadline_ms))
             }
@@ -262,7 +265,7 @@ impl Guest {
             ),
             Some(trap) => (FaultKind::Trap, trap.to_string().trim_start_matches("wasm trap: ").to_string()),
             None if error.is::<Exit>() => (FaultKind::Trap, self.stop_message(&Exit.to_string())),
-            None => classify_by_text(error, limits),
+            None => classify_by_text(error),
         }
     }
 
@@ -277,11 +280,8 @@ impl Guest {
 }
 
 /// Classifies errors that wasmtime distinguishes only by their text.
-fn classify_by_text(error: &wasmtime::Error, limits: &PolicyLimits) -> (FaultKind, String) {
+fn classify_by_text(error: &wasmtime::Error) -> (FaultKind, String) {
     let text = error.root_cause().to_string();
-    if text.contains("fuel allocated for hostcalls") {
-        return (FaultKind::Output, format!("it passed more than {} bytes of data to the host", limits.output_bytes));
-    }
     if text.contains("resource limit exceeded") {
         return (FaultKind::Memory, format!("it has more memories, tables or instances than allowed: {text}"));
     }

@@ -274,12 +274,12 @@ fn unusual_components_never_crash_the_compiler() {
     let cheapest_first: [(_, Build, _, _); _] = [
         ("ten nested", || bombs::nested_components(10), "world", world),
         ("types that double", || bombs::types_that_double(40), "decode", "type size"),
-        ("a thousand nested", || bombs::nested_components(1_000), "world", world),
+        ("nested up to the limit", || bombs::nested_components(990), "world", world),
         ("many types", || bombs::many_types(200_000), "world", world),
         ("many imports", || bombs::many_imports(50_000), "resources", "it exceeds a limit for policies"),
         ("many exports", || bombs::many_exports(300_000), "world", world),
         ("many functions", || bombs::many_functions(2_000), "world", world),
-        ("deeply nested", || bombs::nested_components(100_000), "compile", "memory"),
+        ("deeply nested", || bombs::nested_components(100_000), "decode", "count exceeds limit"),
     ];
 
     for (name, build, check, words) in cheapest_first.into_iter().take(seeds(5, usize::MAX, usize::MAX)) {
