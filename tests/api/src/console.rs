@@ -131,5 +131,4 @@ async fn the_table_has_the_uptimes_of_the_daily_bars_also_after_an_excused_outag
     let named = rig.read(&format!("/v1/page/uptimes?keys={second},{fifth},{stranger}")).await["uptimes"].take();
     assert_eq!(named.as_object().unwrap().len(), 2);
     assert_eq!([&named[&second], &named[&fifth]], [&uptimes[&second], &uptimes[&fifth]]);
-    assert_eq!(rig.get("/v1/page/uptimes?keys=follower-1").await.code(), "bad_query");
 }

@@ -97,7 +97,7 @@ impl KeyList {
     }
 
     /// The keys of all members that the list has, from the state's indexes.
-    fn members(&self, state: &Cluster) -> BTreeSet<NodeId> {
+    pub fn members(&self, state: &Cluster) -> BTreeSet<NodeId> {
         let mut keys = self.keys.clone();
         keys.extend(self.names.iter().flat_map(|name| state.named(name)));
         keys.extend(self.locators.iter().flat_map(|locator| state.located(locator)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use api::problem::{Code, Problem};
+use api::problem::Problem;
 use api::view::Percent;
 use axum::extract::State;
 use kernel::members::Member;
@@ -14,6 +14,7 @@ use store::{PRESENCE_DAYS, Store, StoreError};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
+use crate::nodes::list::KeyList;
 use crate::response::{Freshness, ReadResponse, Rendered};
 use crate::rounds::days::expected_rounds;
 
@@ -25,8 +26,9 @@ const MAX_MEMBERS: usize = 50_000;
 #[derive(Clone, Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 pub struct UptimesQuery {
-    /// Only these members: whole keys, separated by commas. Proxies often accept only 100 in one request.
-    pub keys: Option<String>,
+    /// Only these members: up to 100 keys, first digits of keys or names, separated by commas.
+    #[param(value_type = Option<String>)]
+    pub keys: Option<KeyList>,
     /// How fresh the data must be; the default is `linearizable`. The response header `Pingward-Read` has the level
     /// used and the applied log index.
     pub read: Option<ReadLevel>,
@@ -49,9 +51,9 @@ struct Members {
 
 impl Members {
     /// The members among these keys.
-    fn of(keys: &[NodeId], state: &Cluster) -> Self {
+    fn of(keys: &KeyList, state: &Cluster) -> Self {
         let mut members = Self::default();
-        for key in keys {
+        for key in &keys.members(state) {
             if let Some(member) = state.members.get(key) {
                 members.add(key, member, state);
             }
@@ -87,28 +89,17 @@ pub async fn page_uptimes(
     State(app): State<App>,
     QueryParams(query): QueryParams<UptimesQuery>,
 ) -> Result<ReadResponse<Rendered>, Problem> {
-    let keys = query.keys.as_deref().map(parse_keys).transpose()?;
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
-    if keys.is_none() {
+    if query.keys.is_none() {
         return app.caches.uptimes.get(&app, freshness, read(&app, freshness, None)).await;
     }
 
-    let ReadResponse { applied, body, .. } = read(&app, freshness, keys).await?;
+    let ReadResponse { applied, body, .. } = read(&app, freshness, query.keys).await?;
     Ok(ReadResponse { freshness, applied, body: Rendered::json(&body) })
 }
 
-/// The key of a listed member need not be a point of the curve.
-fn parse_keys(text: &str) -> Result<Vec<NodeId>, Problem> {
-    let keys: Result<Vec<NodeId>, _> = text.split(',').map(NodeId::parse_unchecked).collect();
-    keys.map_err(|error| Problem::new(Code::BadQuery, format!("keys: {error}")))
-}
-
 /// Without `keys`, it reads all members.
-async fn read(
-    app: &App,
-    freshness: Freshness,
-    keys: Option<Vec<NodeId>>,
-) -> Result<ReadResponse<PageUptimes>, Problem> {
+async fn read(app: &App, freshness: Freshness, keys: Option<KeyList>) -> Result<ReadResponse<PageUptimes>, Problem> {
     let (members, stamp_ms) = match keys {
         Some(keys) => app.read(freshness, move |state| (Members::of(&keys, state), state.meta.stamp_ms)).await?.body,
         None => {
