@@ -71,15 +71,16 @@ impl Diagnosis {
         let subject = Subject { node, member, evidence, cluster };
         let state = NodeState::of(node, member, cluster);
         let since_ms = subject.since_ms(state);
-        let can_fail = subject.can_fail();
+        let is_expected_to_serve = subject.is_expected_to_serve();
 
-        let cause = if can_fail { subject.cause() } else { None };
+        let cause = if is_expected_to_serve { subject.cause() } else { None };
         let is_check_named = cause.as_ref().is_some_and(Cause::is_failed_check);
-        let failed_check = evidence.checks.filter(|_| can_fail && !is_check_named).and_then(Fault::of_checks);
-        let failed_check = failed_check.map(|fault| subject.describe(&fault));
+        let checks = evidence.checks.filter(|_| is_expected_to_serve && !is_check_named);
+        let failed_check = checks.and_then(Fault::of_checks).map(|fault| subject.describe(&fault));
 
         let first = cause.as_ref().or(failed_check.as_ref());
-        let cure = subject.refusal_cure().filter(|_| can_fail).or_else(|| first.map(|cause| cause.cure.clone()));
+        let refusal_cure = subject.refusal_cure().filter(|_| is_expected_to_serve);
+        let cure = refusal_cure.or_else(|| first.map(|cause| cause.cure.clone()));
         let action = if cure.is_some() { subject.action() } else { None };
 
         let summary = subject.summary(state, cause.as_ref());
@@ -109,9 +110,9 @@ struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// Whether it can be a fault that the member does not serve. It is none after a decision of its owner or an operator,
-    /// and only such a decision takes a listed member out of the queue.
-    fn can_fail(&self) -> bool {
+    /// Whether the member should serve, so that its absence is a fault. It should not if its owner or an operator has
+    /// taken it out. Only such a decision removes a listed member from the queue.
+    fn is_expected_to_serve(&self) -> bool {
         let Self { node, member, cluster, .. } = *self;
         cluster.may_return(node, member)
             && (!member.is_listed() || member.hot.queue_state.is_queued() || cluster.spot_facts(member).is_some())
