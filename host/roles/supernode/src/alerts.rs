@@ -39,7 +39,7 @@ pub(crate) use attention::{Attention, Leader};
 use clock::TimeHealth;
 pub use condition::Health;
 pub(crate) use decisions::suspect_cause;
-use forgeries::SuperForgeries;
+use forgeries::ForgeryStatus;
 use history::HistoryWatch;
 use hold::PayoutHold;
 use idle_supers::IdleSupers;
@@ -446,7 +446,7 @@ impl Health {
             unready_policies: decisions::unready_policies(state, node),
             failing_policies: decisions::failing_policies(state),
             stopped_pay: decisions::stopped_pay(state),
-            forgeries: SuperForgeries::of_all(state),
+            forgeries: ForgeryStatus::of_all(state),
             expiring_tokens: state.operators().filter_map(|operator| expiry::token(operator, now_ms)).collect(),
             ..Self::default()
         }

@@ -17,7 +17,7 @@ use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::expiry::{ExpiringCertificate, ExpiringToken};
-use super::forgeries::SuperForgeries;
+use super::forgeries::ForgeryStatus;
 use super::hold::PayoutHold;
 use super::outages::OutageFacts;
 use super::supers::LostMajority;
@@ -107,7 +107,7 @@ pub struct Health {
     pub stopped_pay: Option<StoppedPay>,
     pub config_files: FileAlerts,
     /// Each super with a seat, and the forged commands that it has proposed.
-    pub forgeries: Vec<SuperForgeries>,
+    pub forgeries: Vec<ForgeryStatus>,
     /// Number of supers whose state differed from that of the others in the last reports; only the leader knows it.
     pub diverged: i64,
     /// Whether this super has found that the states differ, and that none has a majority.

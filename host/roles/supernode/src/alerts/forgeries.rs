@@ -1,20 +1,25 @@
-//! The alert `forged_command`: a super has proposed a request that its author had not signed.
+//! The facts for the alert `forged_command` and the metric `forged_commands`.
+//!
+//! A forgery is a request that a super has proposed without a valid signature of its author. The kernel refuses the
+//! request and records the super. Every super has a [`ForgeryStatus`], so that the metric shows 0 for an honest one.
+//! Only a [`Forger`] gets the alert.
 
 use kernel::signed_requests::forgery::Forgery;
 use kernel::{NodeId, State};
 
-/// A super of the group, and its recent forgeries.
+/// Whether one super of the group has recently forged requests.
 #[derive(Clone, Debug)]
-pub struct SuperForgeries {
+pub struct ForgeryStatus {
     pub node: NodeId,
     pub name: String,
-    /// `None` for a super without any.
+    /// The number of its forgeries and the details of the latest one; `None` if it has no recent forgery.
     pub forgery: Option<Forgery>,
-    /// Display name of the leader that has recorded the latest one, if that is another super.
+    /// Display name of the leader that has recorded the latest forgery, if that is another super.
     pub(super) recorded_by: Option<String>,
 }
 
-impl SuperForgeries {
+impl ForgeryStatus {
+    /// The status of each super that has a seat.
     pub(super) fn of_all(state: &State) -> Vec<Self> {
         let supers = || state.meta.seats.iter().map(|row| &row.holder);
         let name =
@@ -29,12 +34,15 @@ impl SuperForgeries {
             .collect()
     }
 
+    /// `None` if this super has no recent forgery.
     pub(super) fn forger(&self) -> Option<Forger<'_>> {
-        Some(Forger { holder: self, forgery: self.forgery.as_ref()? })
+        Some(Forger { status: self, forgery: self.forgery.as_ref()? })
     }
 }
 
+/// A super that has recently forged a request: the subject of one alert.
 pub(super) struct Forger<'a> {
-    pub holder: &'a SuperForgeries,
+    pub status: &'a ForgeryStatus,
+    /// The value of `status.forgery`, which a forger always has.
     pub forgery: &'a Forgery,
 }

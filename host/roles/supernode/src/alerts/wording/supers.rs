@@ -15,7 +15,7 @@ use raft::{DistantMember, Exclusion, Member};
 use super::Wording;
 use crate::alerts::clock::{Clocks, TimeJump, WrongClock};
 use crate::alerts::expiry::{ExpiringCertificate, ExpiringToken};
-use crate::alerts::forgeries::{Forger, SuperForgeries};
+use crate::alerts::forgeries::{Forger, ForgeryStatus};
 use crate::alerts::supers::{
     Delay, Divergence, FailingHook, GoneFile, LateSuper, LostMajority, MAX_LAG, NoRounds, ShortHistory, SilentSuper,
 };
@@ -187,7 +187,7 @@ impl Wording for Divergence<'_> {
 
 impl Wording for Forger<'_> {
     fn alert(&self) -> Alert {
-        let SuperForgeries { node, name, recorded_by, .. } = self.holder;
+        let ForgeryStatus { node, name, recorded_by, .. } = self.status;
         let Forgery { count, time_ms, kind, .. } = self.forgery;
         let name = if name.is_empty() { node.to_string() } else { name.clone() };
         let summary = format!(
