@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api::kinds::Place;
 use api::typed::Typed;
-use api::view::{Cause, CheckView, NodeDetail};
+use api::view::{Cause, CheckView, NodeDetail, NodeView};
 use kernel::Standing;
 use kernel::base::format::format_duration;
 use kernel::checks::result::CheckOutcome;
@@ -87,7 +87,6 @@ impl Condition {
         let standing = if detail.ban.is_some() { Standing::Banned } else { standing };
 
         let presence = node.presence.as_ref().and_then(Typed::known);
-        let is_silent = presence == Some(Presence::Down) || !node.connected;
         let is_in_maintenance = detail.maintenance.as_ref().is_some_and(|window| window.is_active());
 
         // A node that returns may connect to other supers than the one that answers here.
@@ -97,18 +96,7 @@ impl Condition {
             None => self.is_silenced_by_ban && is_returning,
         };
         let is_excused = is_silenced_by_ban || is_in_maintenance;
-
-        let silent_ms = node.last_answer_ago_ms.filter(|ms| Duration::from_millis(*ms) >= offline_after);
-        let offline = match silent_ms {
-            // A listed node has no stream. Its failed checks are reported as a warning.
-            _ if node.list.is_some() => None,
-            _ if presence == Some(Presence::Up) || node.answered => None,
-            Some(ms) if is_silent && !is_excused => Some(format!("its last answer was {} ago", format_duration(ms))),
-            None if node.last_answer_ago_ms.is_none() && presence == Some(Presence::Down) && !is_excused => {
-                Some("it has never answered".into())
-            }
-            Some(_) | None => self.offline.clone(),
-        };
+        let offline = self.offline_reason(node, is_excused, offline_after);
 
         let objections = detail.earlier_objections.iter().chain(&detail.objection);
         let answer = objections.max_by_key(|objection| objection.answered_ms).and_then(|objection| {
@@ -148,14 +136,45 @@ impl Condition {
         Some(next)
     }
 
-    /// Call this unless the node is known to serve. A ban or a suspect round removes a warning too, but is no all-clear.
+    /// The next value of `offline`: why the node counts as offline, or `None` if it does not. `is_excused` means that a
+    /// ban or maintenance explains its silence.
+    fn offline_reason(&self, node: &NodeView, is_excused: bool, offline_after: Duration) -> Option<String> {
+        // A listed node has no stream. Its failed checks are reported as a warning.
+        if node.list.is_some() {
+            return None;
+        }
+        let presence = node.presence.as_ref().and_then(Typed::known);
+        if presence == Some(Presence::Up) || node.answered {
+            return None;
+        }
+
+        let is_down = presence == Some(Presence::Down);
+        let is_silent = is_down || !node.connected;
+        match node.last_answer_ago_ms {
+            Some(ms) if is_silent && !is_excused && Duration::from_millis(ms) >= offline_after => {
+                Some(format!("its last answer was {} ago", format_duration(ms)))
+            }
+            None if is_down && !is_excused => Some("it has never answered".into()),
+            // Nothing shows that the node has failed or returned, so it stays offline or online.
+            Some(_) | None => self.offline.clone(),
+        }
+    }
+
+    /// Keeps the old warning, that of `before`, if its end would be a false all-clear. Call this unless the node is known
+    /// to serve, because a ban or a suspect round also removes a warning.
+    ///
+    /// The old warning survives if no new one needs attention, or if the new one is only about a certificate. An old
+    /// warning that is only about a certificate does not survive, unless the node is dropped from its list.
     pub fn keep_warning_of(&mut self, before: &Self) {
-        // Neither removes a warning about a certificate, so its end is real.
-        if is_only_certificate(&before.warning_causes) && !self.is_dropped {
+        // Neither a ban nor a suspect round removes a warning about a certificate, so its end is real.
+        let is_end_reliable = is_only_certificate(&before.warning_causes) && !self.is_dropped;
+        if is_end_reliable {
             return;
         }
 
-        if !self.needs_attention() || is_only_certificate(&self.warning_causes) && before.needs_attention() {
+        let looks_cleared = !self.needs_attention();
+        let looks_cleared_except_certificate = is_only_certificate(&self.warning_causes) && before.needs_attention();
+        if looks_cleared || looks_cleared_except_certificate {
             self.warning.clone_from(&before.warning);
             self.warning_causes.clone_from(&before.warning_causes);
             self.certificate_until_ms = before.certificate_until_ms;
@@ -292,7 +311,7 @@ mod tests {
     use kernel::NodeId;
 
     use super::*;
-    use api::view::{ListMembership, NodeView};
+    use api::view::ListMembership;
 
     #[test]
     fn a_warning_is_new_only_with_a_new_cause() {
