@@ -34,6 +34,11 @@ pub(super) const NETWORK: &str = "";
 /// Follows the key of a part in the name of an alert, if the part's earlier alert is still open for other parts.
 pub(super) const AGAIN: &str = " (again)";
 
+/// Whether `count` is at least twice `base`. It divides, because `base` can be [`u64::MAX`].
+const fn is_at_least_double(count: u64, base: u64) -> bool {
+    count / 2 >= base
+}
+
 /// Shares of failing nodes: an outage begins above the first, and ends at the second.
 struct Limits {
     begin_percent: u64,
@@ -47,6 +52,7 @@ pub(super) struct Part {
     pub group: Option<GroupCount>,
     pub expected: u64,
     banned_by_operator: u64,
+    /// Number of the nodes that fail in this round.
     pub failing: u64,
     /// The failing nodes that served until a policy banned them.
     pub banned: u64,
@@ -116,10 +122,11 @@ impl Part {
 struct Affected {
     /// Number of the nodes that were expected when it failed.
     size: u64,
+    /// Rounds in a row in which it was calm.
     calm_rounds: u64,
     /// Number of the failing nodes that the alert stands for. It follows an outage that has shrunk for good.
-    #[serde(default = "Affected::unknown_failing")]
-    failing: u64,
+    #[serde(rename = "failing", default = "Affected::unknown_failing")]
+    reported_failing: u64,
     /// Rounds in a row with at most half of that number.
     #[serde(default)]
     smaller_rounds: u64,
@@ -131,15 +138,16 @@ impl Affected {
         u64::MAX
     }
 
-    fn count_round(&mut self, part: Option<&Part>, calm_rounds: u64) {
+    fn count_round(&mut self, part: Option<&Part>, rounds_to_recover: u64) {
         let is_calm = part.is_none_or(|part| part.is_calm(self));
         self.calm_rounds = if is_calm { self.calm_rounds + 1 } else { 0 };
 
         // Otherwise the remains of a large outage would hide the next one of the same size.
         let failing = part.map_or(0, |part| part.failing);
-        self.smaller_rounds = if 2 * failing <= self.failing { self.smaller_rounds + 1 } else { 0 };
-        if self.smaller_rounds >= calm_rounds {
-            self.failing = failing;
+        let has_halved = is_at_least_double(self.reported_failing, failing);
+        self.smaller_rounds = if has_halved { self.smaller_rounds + 1 } else { 0 };
+        if self.smaller_rounds >= rounds_to_recover {
+            self.reported_failing = failing;
             self.smaller_rounds = 0;
         }
     }
@@ -163,47 +171,47 @@ pub(super) struct LargeOutage {
 }
 
 impl LargeOutage {
-    /// The number of failing nodes of its largest part.
-    fn largest(&self) -> Option<u64> {
-        self.parts.values().map(|affected| affected.failing).max()
+    /// The highest `reported_failing` among its parts.
+    fn most_reported_failing(&self) -> Option<u64> {
+        self.parts.values().map(|affected| affected.reported_failing).max()
     }
 
     /// Taking in a part sends no message, so the part must not be much worse than the alert has said.
     fn can_take_in(&self, new: &Unreported<'_>) -> bool {
-        let is_similar = self.largest().is_some_and(|largest| new.part.failing / 2 < largest);
+        let is_similar = self.most_reported_failing().is_some_and(|most| !is_at_least_double(new.part.failing, most));
         self.gathering_rounds > 0 && is_similar && !self.parts.contains_key(new.key)
     }
 
     /// `new` are the parts, the largest first.
     fn take_in(&mut self, new: &[Unreported<'_>]) {
         for &Unreported { key, part } in new {
-            let failing = self.largest().map_or(part.failing, |largest| largest.min(part.failing));
-            let affected = Affected { size: part.expected, calm_rounds: 0, failing, smaller_rounds: 0 };
+            let reported_failing = self.most_reported_failing().map_or(part.failing, |most| most.min(part.failing));
+            let affected = Affected { size: part.expected, calm_rounds: 0, reported_failing, smaller_rounds: 0 };
             self.parts.insert(key.clone(), affected);
         }
     }
 
-    /// Counts a round, and drops the parts that have been calm for `calm_rounds`.
-    fn count_round(&mut self, parts: &Parts, calm_rounds: u64) {
+    /// Counts a round, and drops the parts that have been calm for `rounds_to_recover`.
+    fn count_round(&mut self, parts: &Parts, rounds_to_recover: u64) {
         self.gathering_rounds = self.gathering_rounds.saturating_sub(1);
         self.parts.retain(|key, affected| {
-            affected.count_round(parts.get(key), calm_rounds);
-            affected.calm_rounds < calm_rounds
+            affected.count_round(parts.get(key), rounds_to_recover);
+            affected.calm_rounds < rounds_to_recover
         });
     }
 
-    fn failing<'a>(&self, parts: &'a Parts) -> Vec<&'a Part> {
+    fn failing_parts<'a>(&self, parts: &'a Parts) -> Vec<&'a Part> {
         let keys = self.parts.iter().filter(|(_, affected)| affected.calm_rounds == 0).map(|(key, _)| key);
-        let mut failing: Vec<&Part> = keys.filter_map(|key| parts.get(key)).collect();
-        failing.sort_by_key(|part| (part.group.is_some(), Reverse(part.failing)));
-        failing
+        let mut failing_parts: Vec<&Part> = keys.filter_map(|key| parts.get(key)).collect();
+        failing_parts.sort_by_key(|part| (part.group.is_some(), Reverse(part.failing)));
+        failing_parts
     }
 
     fn facts(&self, parts: &Parts, rank: usize) -> OutageFacts {
         OutageFacts {
             about: self.about.clone(),
             rank,
-            failing: self.failing(parts).into_iter().cloned().collect(),
+            failing_parts: self.failing_parts(parts).into_iter().cloned().collect(),
             groups: self.parts.keys().filter_map(|key| parts.get(key)?.group.clone()).collect(),
             is_grouped: parts.len() > 1,
         }
@@ -216,7 +224,7 @@ pub struct OutageFacts {
     pub(super) about: String,
     pub(super) rank: usize,
     /// Its parts that are not calm: the network, and then the groups with the most failing nodes.
-    pub(super) failing: Vec<Part>,
+    pub(super) failing_parts: Vec<Part>,
     /// All its groups, including those that have just recovered.
     pub(super) groups: Vec<GroupCount>,
     /// Whether the network has groups at all.
@@ -262,23 +270,24 @@ impl OutageWatch {
             self.is_pending |= self.round.is_none();
             self.round = Some(round);
 
-            let calm_rounds = (CALM_MS / state.meta.settings.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
-            self.evaluate(&Part::all(state), calm_rounds);
+            let rounds_to_recover = (CALM_MS / state.meta.settings.interval_ms.max(1)).clamp(2, CALM_ROUNDS);
+            self.evaluate(&Part::all(state), rounds_to_recover);
         }
         self.facts.clone()
     }
 
-    fn evaluate(&mut self, parts: &Parts, calm_rounds: u64) {
+    fn evaluate(&mut self, parts: &Parts, rounds_to_recover: u64) {
         let is_large_network = parts.get(NETWORK).is_some_and(|network| network.has_size(MIN_NETWORK));
         let large = parts.iter().filter(|(_, part)| is_large_network && part.has_large_outage());
+        // A part needs an alert if it has none, or if its failing nodes have doubled since its last one.
         let mut new: Vec<Unreported<'_>> = large
             .map(|(key, part)| Unreported { key, part })
-            .filter(|new| new.part.failing / 2 >= self.reported_failing(new.key))
+            .filter(|new| is_at_least_double(new.part.failing, self.reported_failing(new.key)))
             .collect();
         new.sort_by_key(|new| Reverse(new.part.failing));
         self.begin(&new);
 
-        self.open.iter_mut().for_each(|outage| outage.count_round(parts, calm_rounds));
+        self.open.iter_mut().for_each(|outage| outage.count_round(parts, rounds_to_recover));
         self.open.retain(|outage| !outage.parts.is_empty());
         let ranked = self.open.iter().enumerate();
         self.facts = ranked.map(|(at, outage)| outage.facts(parts, MAX_RANK.min(at + 1))).collect();
@@ -286,7 +295,8 @@ impl OutageWatch {
 
     /// The most failing nodes of a part that an open alert stands for; 0 if the part has no alert.
     fn reported_failing(&self, key: &str) -> u64 {
-        self.open.iter().filter_map(|outage| outage.parts.get(key)).map(|affected| affected.failing).max().unwrap_or(0)
+        let affected = self.open.iter().filter_map(|outage| outage.parts.get(key));
+        affected.map(|affected| affected.reported_failing).max().unwrap_or(0)
     }
 
     /// `new` are the parts that need an alert, the largest first.

@@ -21,9 +21,10 @@ const NAMED_GROUPS: usize = 3;
 
 impl Wording for OutageFacts {
     fn alert(&self) -> Alert {
-        let groups: Vec<&GroupCount> = self.failing.iter().filter_map(|part| part.group.as_ref()).collect();
+        let groups: Vec<&GroupCount> = self.failing_parts.iter().filter_map(|part| part.group.as_ref()).collect();
         let unnamed = groups.len().saturating_sub(NAMED_GROUPS);
-        let mut texts: Vec<String> = self.failing.iter().take(self.failing.len() - unnamed).map(part_text).collect();
+        let mut texts: Vec<String> =
+            self.failing_parts.iter().take(self.failing_parts.len() - unnamed).map(part_text).collect();
         if unnamed > 0 {
             texts.push(format!("and {}", pluralize(&unnamed, "other group", "other groups")));
         }
@@ -39,7 +40,7 @@ impl Wording for OutageFacts {
         };
 
         // The bans outlast the repair, so the hint still names the group then.
-        let groups = if self.failing.is_empty() { self.groups.iter().collect() } else { groups };
+        let groups = if self.failing_parts.is_empty() { self.groups.iter().collect() } else { groups };
         AlertCode::LargeOutage.alert(summary, outage_hint(&groups, self.is_grouped)).label("rank", self.rank)
     }
 }
