@@ -1,6 +1,13 @@
 //! Chooses which super to dial next, and when. Supers are dialled in rendezvous order. The next attempt starts when the
 //! last one has ended, or after 250 ms. Each address has its own backoff, so a dead one delays no other.
 //!
+//! A follower runs several *links*: tasks that each hold at most one stream to a super. They share one selector. A link
+//! takes an address with [`SuperSelector::take_next`], and reports each step. The address thus passes through the
+//! [stages](Stage) idle, dialing, hello sent and attached. It is idle again when the attempt or the stream ends.
+//!
+//! `observers` is the number of supers to attach to at once; each welcome carries the cluster's setting. More links than
+//! that may dial, but only the fastest ones send a hello.
+//!
 //! A follower cannot prefer a super: the order follows from the keys. See `protocol.md#joining`.
 
 use std::cmp::Reverse;
@@ -34,6 +41,15 @@ enum Stage {
     Attached,
 }
 
+/// Why an attempt failed at one address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AttemptFailure {
+    /// No super of this node's cluster answered there.
+    NoSuper,
+    /// A super of this node's cluster refused the node, but another one may accept it.
+    Refused,
+}
+
 /// One address of a super.
 #[derive(Clone, Debug)]
 struct DialTarget {
@@ -50,8 +66,9 @@ struct DialTarget {
     backoff: Backoff,
     /// When the last attempt failed; `None` if none has failed since the last welcome of any super.
     failed_at: Option<Instant>,
-    /// Whether the last attempt found no super of this node's cluster there.
-    is_gone: bool,
+    /// Whether the last attempt ended in [`AttemptFailure::NoSuper`]. The node follows a restored cluster only if this
+    /// holds for all other supers.
+    found_no_super: bool,
     /// Number of attempts in a row that the super accepted, but did not answer in time.
     stalls: u32,
 }
@@ -115,7 +132,7 @@ impl SuperSelector {
                     due: now,
                     backoff: self.backoff,
                     failed_at: None,
-                    is_gone: false,
+                    found_no_super: false,
                     stalls: 0,
                 });
             }
@@ -168,7 +185,7 @@ impl SuperSelector {
     pub fn begin_hello(&mut self, to: &PeerAddress) -> bool {
         let is_wanted = self.rows.iter().any(|row| row.to == *to && self.is_wanted(row, Stage::HelloSent));
         if let Some(row) = self.row(to).filter(|_| is_wanted) {
-            (row.stage, row.is_gone) = (Stage::HelloSent, false);
+            (row.stage, row.found_no_super) = (Stage::HelloSent, false);
         }
         is_wanted
     }
@@ -214,7 +231,7 @@ impl SuperSelector {
     /// Handles a failed attempt, and returns the wait for this address. The time of the attempt is part of the backoff,
     /// because a timeout and a backoff together could outlast the grace period.
     pub fn handle_failure(&mut self, to: &PeerAddress) -> Duration {
-        self.release_failed(to, true, |row, rng| {
+        self.release_failed(to, AttemptFailure::NoSuper, |row, rng| {
             row.stalls = 0;
             row.began + row.backoff.after_failure(rng)
         })
@@ -223,7 +240,7 @@ impl SuperSelector {
     /// Handles an attempt that the super accepted, but did not answer in time. It may be overloaded, so the whole
     /// backoff follows. The attempt itself missed no chance: a super that had recovered would have answered it.
     pub fn handle_stall(&mut self, to: &PeerAddress) -> Duration {
-        self.release_failed(to, true, |row, rng| {
+        self.release_failed(to, AttemptFailure::NoSuper, |row, rng| {
             row.stalls = row.stalls.saturating_add(1);
             Instant::now() + row.backoff.after_failure(rng)
         })
@@ -241,14 +258,16 @@ impl SuperSelector {
 
     /// Handles a refusal. If it concerns only this super, the next one is dialled at once.
     pub fn handle_rejection(&mut self, to: &PeerAddress, refused: &RefusalMessage) -> Duration {
-        let is_gone = matches!(refused.refusal, HelloRejection::WrongCluster { .. });
-        let can_try_others = matches!(
-            refused.refusal,
-            HelloRejection::Busy { .. } | HelloRejection::PortTaken | HelloRejection::SameKey { .. }
-        );
-        if is_gone || can_try_others {
+        let failure_of_this_super = match refused.refusal {
+            HelloRejection::WrongCluster { .. } => Some(AttemptFailure::NoSuper),
+            HelloRejection::Busy { .. } | HelloRejection::PortTaken | HelloRejection::SameKey { .. } => {
+                Some(AttemptFailure::Refused)
+            }
+            _ => None,
+        };
+        if let Some(failure) = failure_of_this_super {
             return self
-                .release_failed(to, is_gone, |row, rng| Instant::now() + row.backoff.after_refusal(refused, rng));
+                .release_failed(to, failure, |row, rng| Instant::now() + row.backoff.after_refusal(refused, rng));
         }
 
         self.release(to);
@@ -261,10 +280,10 @@ impl SuperSelector {
     /// supers were tried again in vain. One of them may know that this super was removed while the node was away.
     pub fn handle_restore_offer(&mut self, to: &PeerAddress) -> bool {
         if !std::mem::replace(&mut self.has_restore_offer, true) {
-            self.rows.iter_mut().for_each(|row| (row.is_gone, row.due) = (false, Instant::now()));
+            self.rows.iter_mut().for_each(|row| (row.found_no_super, row.due) = (false, Instant::now()));
         }
         let Some(offering) = self.rows.iter().find(|row| row.to == *to) else { return false };
-        self.rows.iter().all(|row| row.is_gone || row.is_same_super(offering))
+        self.rows.iter().all(|row| row.found_no_super || row.is_same_super(offering))
     }
 
     /// Marks an address as unused, so that a link may dial it again.
@@ -308,14 +327,15 @@ impl SuperSelector {
     fn release_failed(
         &mut self,
         to: &PeerAddress,
-        is_gone: bool,
+        failure: AttemptFailure,
         next_attempt: impl FnOnce(&mut DialTarget, &mut Random) -> Instant,
     ) -> Duration {
         self.release(to);
         let Some(row) = self.rows.iter_mut().find(|row| row.to == *to) else { return Duration::ZERO };
         let now = Instant::now();
         row.due = next_attempt(row, &mut self.rng);
-        (row.failed_at, row.is_gone) = (Some(now), is_gone);
+        row.failed_at = Some(now);
+        row.found_no_super = failure == AttemptFailure::NoSuper;
         row.due.saturating_duration_since(now)
     }
 
