@@ -53,25 +53,17 @@ list_query! {
 /// A query with its node resolved.
 struct Filter {
     query: ChangesQuery,
-    /// `None` without a node.
-    key_texts: Option<KeyTexts>,
-    /// The node's former keys, and last its current one; empty without a node.
-    all_keys: Vec<NodeId>,
+    /// `None` if the query names no node.
+    node: Option<NodeFilter>,
 }
 
-/// The keys of the query's node, as texts of the change log have them.
-struct KeyTexts {
-    /// The key as the client gave it.
+/// Finds the changes that concern the query's node: those that have a remark about it, or name it.
+struct NodeFilter {
+    /// The key as the client gave it, in the form that texts of the change log have.
     given: String,
     current: NodeId,
-}
-
-impl KeyTexts {
-    fn occur_in(&self, change: &ChangeLogEntry, state: &kernel::State) -> bool {
-        // A node that the cluster has forgotten is only in the stored texts.
-        [&change.subject, &change.from, &change.to].iter().any(|text| text.contains(&self.given))
-            || ChangeContext::keys_in(change).any(|key| state.latest_key(&key) == self.current)
-    }
+    /// The node's former keys, and last its current one.
+    all_keys: Vec<NodeId>,
 }
 
 /// The result of searching an operation for the query's node.
@@ -83,24 +75,41 @@ struct OperationSearch {
     remark: Option<String>,
 }
 
-impl Filter {
-    fn new(query: ChangesQuery, node: Option<NodeId>, part: &SuperPart) -> Self {
-        let Some(given) = node else { return Self { query, key_texts: None, all_keys: Vec::new() } };
-
-        let current = part.group.read(|state| state.latest_key(&given));
-        let all_keys = part.group.read(|state| all_keys(current, state));
-        let key_texts = KeyTexts { given: given.to_string(), current };
-        Self { query, key_texts: Some(key_texts), all_keys }
+impl NodeFilter {
+    fn new(given: NodeId, state: &kernel::State) -> Self {
+        let current = state.latest_key(&given);
+        let former = state.members.get(&current).into_iter().flat_map(|member| member.former_keys());
+        let all_keys = former.map(|(key, _)| *key).chain([current]).collect();
+        Self { given: given.to_string(), current, all_keys }
     }
 
-    /// The operation behind a change of many members, if the query is about a node. The change log has their number,
-    /// and only the operation names them all.
-    fn read_operation(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
+    /// Whether the change itself names the node, by any of its keys.
+    fn is_named_in(&self, change: &ChangeLogEntry, state: &kernel::State) -> bool {
+        // A node that the cluster has forgotten is only in the stored texts.
+        [&change.subject, &change.from, &change.to].iter().any(|text| text.contains(&self.given))
+            || ChangeContext::keys_in(change).any(|key| state.latest_key(&key) == self.current)
+    }
+
+    /// What a change of many members did to the node; `None` for any other change, or if the node is not among them.
+    /// Adds the work of the search to `rows_read`.
+    fn remark_on(
+        &self,
+        store: &Store,
+        change: &ChangeLogEntry,
+        rows_read: &mut usize,
+    ) -> Result<Option<String>, StoreError> {
+        let operation = Self::read_operation(store, change)?;
+        let search = operation.map(|operation| self.search_operation(&operation)).unwrap_or_default();
+        *rows_read += search.members / MEMBERS_PER_ROW;
+
+        Ok(search.remark.or(self.granted_in(store, change)?))
+    }
+
+    /// The operation behind a change of many members. The change log has their number, and only the operation names
+    /// them all.
+    fn read_operation(store: &Store, change: &ChangeLogEntry) -> Result<Option<Operation>, StoreError> {
         use ChangeSubject::{BanSeveral, LabelTable, LiftSeveral, MaintenanceOfSeveral};
 
-        if self.key_texts.is_none() {
-            return Ok(None);
-        }
         let has_many_members = matches!(
             change.about(),
             Some(LabelTable { .. } | BanSeveral { .. } | LiftSeveral | MaintenanceOfSeveral(..))
@@ -124,15 +133,15 @@ impl Filter {
 
     /// The points that the node got in a compensation. The change log has only the sum, and the ledger has the lines.
     fn granted_in(&self, store: &Store, change: &ChangeLogEntry) -> Result<Option<String>, StoreError> {
-        let Some(node) = self.all_keys.last().filter(|_| change.about() == Some(ChangeSubject::Compensation)) else {
+        if change.about() != Some(ChangeSubject::Compensation) {
             return Ok(None);
-        };
+        }
 
         let mut points = Points::ZERO;
         // Begin after the last possible line of the previous log entry.
         let mut after = Some(LineKey { index: LogIndex(change.index.0.saturating_sub(1)), part: u32::MAX });
         while let Some(key) = after {
-            let page = store.lines(*node, None, Some(Seek::After(key)), LINES_PER_READ)?;
+            let page = store.lines(self.current, None, Some(Seek::After(key)), LINES_PER_READ)?;
             let own = page.items.iter().map(|item| &item.line).filter(|line| line.index == change.index);
             points = own.fold(points, |sum, line| sum.plus(line.points));
             after = page.next.filter(|next| next.index == change.index);
@@ -150,7 +159,9 @@ impl Filter {
         }
         Some(texts.join(", "))
     }
+}
 
+impl Filter {
     fn matches_heading(&self, change: &ChangeLogEntry) -> bool {
         let ChangesQuery { topic, kind, operator, routine, .. } = &self.query;
         if topic.is_none() && kind.is_none() && operator.is_none() && routine.is_none() {
@@ -190,13 +201,14 @@ impl Filter {
         let mut changes = Vec::new();
         let mut remarks = Vec::new();
         for change in rows.into_iter().filter(|change| self.matches_heading(change)) {
-            let operation = self.read_operation(&part.store, &change)?;
-            let search = operation.map(|operation| self.search_operation(&operation)).unwrap_or_default();
-            *rows_read += search.members / MEMBERS_PER_ROW;
+            let Some(node) = &self.node else {
+                changes.push(change);
+                remarks.push(None);
+                continue;
+            };
 
-            let remark = search.remark.or(self.granted_in(&part.store, &change)?);
-            let keys = self.key_texts.as_ref().filter(|_| remark.is_none());
-            if keys.is_none_or(|keys| part.group.read(|state| keys.occur_in(&change, state))) {
+            let remark = node.remark_on(&part.store, &change, rows_read)?;
+            if remark.is_some() || part.group.read(|state| node.is_named_in(&change, state)) {
                 changes.push(change);
                 remarks.push(remark);
             }
@@ -243,7 +255,8 @@ pub async fn changes(
     app.history(
         freshness,
         move |store| {
-            let filter = Filter::new(query, node, &part);
+            let node = node.map(|given| part.group.read(|state| NodeFilter::new(given, state)));
+            let filter = Filter { query, node };
             let page = read_page(&part, &filter, seek, limit)?;
             Ok((page, store.changes_since()?))
         },
@@ -253,11 +266,6 @@ pub async fn changes(
         },
     )
     .await
-}
-
-fn all_keys(node: NodeId, state: &kernel::State) -> Vec<NodeId> {
-    let former = state.members.get(&node).into_iter().flat_map(|member| member.former_keys());
-    former.map(|(key, _)| *key).chain([node]).collect()
 }
 
 /// Reads batches until the page is full, the log ends, or [`MAX_ROWS_READ`] is reached.
@@ -274,7 +282,7 @@ fn read_page(
     let mut rows_read = 0;
 
     let stopped_at = loop {
-        let batch_size = match (&filter.key_texts, rows_read) {
+        let batch_size = match (&filter.node, rows_read) {
             (Some(_), _) => NODE_BATCH_ROWS,
             (None, 0) => limit + 1,
             (None, _) => MAX_PAGE_ITEMS.into(),
