@@ -102,6 +102,9 @@ fn is_in_history(store: &Store, owner: AccountOwner) -> Result<bool, StoreError>
     }
 }
 
+/// A page, or why the client's request is refused. A failure of the store is a separate [`StoreError`].
+type PageOrProblem = Result<Page<AccountLine, LineKey>, Problem>;
+
 /// An account that exists.
 #[derive(Clone, Copy, Debug)]
 struct Account {
@@ -148,36 +151,32 @@ impl Account {
         }))
     }
 
-    /// Reads a page for a client. History replaces old rounds with one sum per day, which cannot be divided. So the
-    /// inner error refuses a position, or an edge of the period, that lies within such a sum.
+    /// Reads a page for a client. History replaces old rounds with one sum per day, which cannot be divided. So this
+    /// refuses a position, or an edge of the period, that lies within such a sum.
     fn checked_page(
         self,
         store: &Store,
         period: Period,
         seek: Option<Seek<LineKey>>,
         limit: usize,
-    ) -> Result<Result<Page<AccountLine, LineKey>, Problem>, StoreError> {
-        let page = match self.owner {
-            AccountOwner::Treasury => Some(self.page_in_period(store, period, seek, limit)?),
-            AccountOwner::Key(_) => {
-                store.continue_account(seek, |seek| self.page_in_period(store, period, seek, limit))?
-            }
+    ) -> Result<PageOrProblem, StoreError> {
+        let AccountOwner::Key(key) = self.owner else {
+            return Ok(Ok(self.page_in_period(store, period, seek, limit)?));
         };
+
+        // `None` means that the rounds around `seek` have become a sum since the client got that position.
+        let page = store.continue_account(seek, |seek| self.page_in_period(store, period, seek, limit))?;
 
         // The edges are checked after the reading, because history can add up more rounds at any moment.
         for (parameter, edge_ms) in [("from", period.from_ms), ("to", period.to_ms)] {
-            if let AccountOwner::Key(key) = self.owner
-                && period != Period::ALL
+            if period != Period::ALL
                 && let Some(rounds) = store.sum_across(key, self.member, edge_ms)?
             {
                 return Ok(Err(divided_sum(parameter, edge_ms, rounds)));
             }
         }
 
-        Ok(page.ok_or_else(|| {
-            Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
-                .hint("read that day again, with `from` and `to`")
-        }))
+        Ok(page.ok_or_else(expired_position))
     }
 
     /// Reads a page of the lines in a period.
@@ -225,6 +224,12 @@ impl Account {
         store.correct_dates(&mut page.items)?;
         Ok(page)
     }
+}
+
+/// The error for a position that lies within a sum. Continuing there would count some points twice, or miss them.
+fn expired_position() -> Problem {
+    Problem::new(Code::BadQuery, "the position has expired: its round is now part of the sum of a day")
+        .hint("read that day again, with `from` and `to`")
 }
 
 /// The error for an edge of a period that lies within a sum. No sum goes beyond a day in UTC.
