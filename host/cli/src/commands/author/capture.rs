@@ -85,7 +85,11 @@ impl Capture {
             None => None,
         };
         let mut cases = self.fetch_cases().await?;
-        let outcome = component.map(|(file, bytes)| run_cases(&mut cases, file, &bytes)).transpose()?;
+        // If the component decides differently from the round, the command fails only after it has written the cases.
+        let comparison = match component {
+            Some((file, bytes)) => run_cases(&mut cases, file, &bytes)?,
+            None => Ok(()),
+        };
 
         let text = cases.iter().map(|case| case.text.as_str()).collect::<Vec<_>>().join("\n");
         if text.len() > MAX_CASES_BYTES {
@@ -95,13 +99,13 @@ impl Capture {
         }
 
         let path = match destination.map(Destination::shared) {
-            Some(stream) if stream.is_standard_output() => return print(&text).and(outcome.unwrap_or(Ok(()))),
+            Some(stream) if stream.is_standard_output() => return print(&text).and(comparison),
             Some(destination) => destination.write(text.as_bytes()).map(|()| destination.path().to_owned())?,
             None => self.write_new(&text)?,
         };
         let answer = json!({ "file": path.display().to_string(), "cases": cases.len() });
         self.connection.output.print(&answer, |_| summary(&path, &cases, self.component.as_deref()))?;
-        outcome.unwrap_or(Ok(()))
+        comparison
     }
 
     /// Returns a case for each of the chosen rounds in which the policy was called.
@@ -171,7 +175,7 @@ fn summary(path: &Path, cases: &[CapturedCase], component: Option<&Path>) -> Str
 }
 
 /// Runs the cases. If one fails with the same fault as in its round, it is reduced to the fewest members that cause the
-/// fault. The inner result is an error if a decision differs from the recorded one.
+/// fault. The inner result is the comparison with the round: an error if a decision differs from the recorded one.
 fn run_cases(cases: &mut [CapturedCase], file: &Path, bytes: &[u8]) -> Result<Result<(), Failure>, Failure> {
     let engine = create_engine()?;
     let location = file.display().to_string();
@@ -251,16 +255,16 @@ impl CapturedCase {
         }
     }
 
-    /// The round's own component runs as it did in the round, and any other as `policy test` runs the case.
+    /// What the component's calls of WASI return while it runs this case.
     fn wasi_answers(&self, component: &[u8]) -> WasiAnswers {
-        let is_own = self.view.component == Digest::of(component);
-        if is_own {
-            self.view.wasi_answers()
-        } else if self.view.has_fixed_random() {
-            WasiAnswers::Clock
-        } else {
-            WasiAnswers::NEWEST
+        // The round's own component runs as it did in the round.
+        if self.view.component == Digest::of(component) {
+            return self.view.wasi_answers();
         }
+
+        // Any other component runs as in `policy test`. It gets the newest answers, unless the round had fixed random
+        // bytes: `Clock` is the newest set whose random bytes do not follow from the seed.
+        if self.view.has_fixed_random() { WasiAnswers::Clock } else { WasiAnswers::NEWEST }
     }
 
     /// Reduces the case to the fewest members that cause its fault.
@@ -317,21 +321,19 @@ fn case_remarks(view: &InputsView, inputs: &Inputs) -> Vec<String> {
     remarks
 }
 
-fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
+/// The text of a case that expects this result.
+fn toml_expecting(view: &InputsView, inputs: &Inputs, names: &[String], expected: Expected<'_>) -> String {
     let remarks = case_remarks(view, inputs);
     let name = format!("{}, round {}", view.slot, view.round);
-    let mut written = CaseWriter {
-        remarks: &remarks,
-        name: &name,
-        inputs,
-        has_fixed_random: view.has_fixed_random(),
-        names,
-        expected: Expected::Fault(FaultKind::NotPrepared),
-    };
+    let has_fixed_random = view.has_fixed_random();
+    CaseWriter { remarks: &remarks, name: &name, inputs, has_fixed_random, names, expected }.text()
+}
+
+/// The text of a case that expects what the round recorded: the policy's fault, or its decisions.
+fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<String, String> {
     if let Some(fault) = &view.fault {
-        let kind = fault.kind.known();
-        written.expected = Expected::Fault(kind.ok_or_else(|| format!("there is no fault `{}`", fault.kind))?);
-        return Ok(written.text());
+        let kind = fault.kind.known().ok_or_else(|| format!("there is no fault `{}`", fault.kind))?;
+        return Ok(toml_expecting(view, inputs, names, Expected::Fault(kind)));
     }
 
     let missing = || "the answer of a member is missing".to_string();
@@ -355,8 +357,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
                 memory,
             };
 
-            written.expected = Expected::Judged(&judgement, &view.reasons);
-            Ok(written.text())
+            Ok(toml_expecting(view, inputs, names, Expected::Judged(&judgement, &view.reasons)))
         }
         Slot::Reward => {
             let paid = view.members.iter().map(|row| match row.answer {
@@ -377,8 +378,7 @@ fn case_toml(view: &InputsView, inputs: &Inputs, names: &[String]) -> Result<Str
                 },
             };
 
-            written.expected = Expected::Paid(&reward, &view.reasons);
-            Ok(written.text())
+            Ok(toml_expecting(view, inputs, names, Expected::Paid(&reward, &view.reasons)))
         }
         slot @ (Slot::Signing | Slot::Check) => Err(format!("a {slot} policy decides no rounds")),
     }
