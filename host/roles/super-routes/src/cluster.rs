@@ -199,10 +199,10 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
 
     let stored = app.read(app.await_linearizable().await?, move |state| {
         let answered = state.answered_request(&key).cloned();
-        let begun = state.answered_request(&target_key).cloned();
-        (answered, begun)
+        let earlier_target = state.answered_request(&target_key).map(|begun| begun.reply.clone());
+        (answered, earlier_target)
     });
-    let (answered, begun) = stored.await?.body;
+    let (answered, earlier_target) = stored.await?.body;
     if let Some(answered) = answered {
         if answered.request != request {
             return Err(Rejection::KeyUsed { now_ms: answered.now_ms }.into());
@@ -211,14 +211,8 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
         return replica_in(&answered.reply);
     }
 
-    let target = match (begun, app.part.group.change_target(&change.change)) {
-        (Some(begun), _) => Some(replica_in(&begun.reply)?),
-        (None, Some(target)) => {
-            let reply = store_replica(app, by, RequestId { key: target_key, request }, target).await??;
-            Some(replica_in(&reply)?)
-        }
-        (None, None) => None,
-    };
+    let target_id = RequestId { key: target_key, request };
+    let target = stored_target(app, by, target_id, earlier_target, &change.change).await?;
     let replica = change_now(app, by, ChangeRequest { target, ..change }).await?;
 
     // The change was made. A super that has removed itself can no longer store the answer.
@@ -226,6 +220,27 @@ async fn change_once(app: &App, key: Digest, by: &ChangeAuthor, change: ChangeRe
         tracing::debug!(%error, "the answer to a change of the group is not stored");
     }
     Ok(replica)
+}
+
+/// The target of a change: the one that an `earlier` attempt has stored, or else a new one, which this function stores.
+///
+/// There is none if this super knows no replica to which the change applies: no learner to promote, or no member to
+/// remove. The change then goes to the leader without a target. An addition has none only before the group has started.
+async fn stored_target(
+    app: &App,
+    by: &ChangeAuthor,
+    id: RequestId,
+    earlier: Option<Reply>,
+    change: &MembershipChange,
+) -> Result<Option<u64>, Problem> {
+    if let Some(reply) = earlier {
+        return replica_in(&reply).map(Some);
+    }
+    let Some(target) = app.part.group.change_target(change) else { return Ok(None) };
+
+    // A concurrent attempt may have stored its target first, so the reply decides.
+    let reply = store_replica(app, by, id, target).await??;
+    replica_in(&reply).map(Some)
 }
 
 /// What identifies a request when it is repeated.
