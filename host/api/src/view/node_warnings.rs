@@ -51,7 +51,7 @@ impl NodeWarning {
         all.extend(checks.find_map(last_failure).map(|text| Self::new(Self::LAST_FAILURE, text)));
 
         let from = observation.same_key.as_deref();
-        let same_key = from.map(|from| Warning::about_same_key(Some(from).filter(|_| observation.shows_addresses)));
+        let same_key = from.map(|from| Warning::about_same_key(observation.shows_addresses.then_some(from)));
         for warning in same_key.iter().chain(&observation.warnings) {
             all.extend(warning.causes.first().map(|cause| Self::new(cause.name(), warning.text.clone())));
         }

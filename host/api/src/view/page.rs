@@ -55,7 +55,7 @@ impl PageView {
             title: non_empty(&page.title),
             text: non_empty(&page.text),
             notice: non_empty(&page.notice),
-            notice_ms: Some(page.notice_ms).filter(|_| !page.notice.is_empty()),
+            notice_ms: (!page.notice.is_empty()).then_some(page.notice_ms),
             group_by: non_empty(&page.group_by),
             link: page.link.clone(),
         })

@@ -197,7 +197,7 @@ impl RequestSequence {
 impl OwnerData {
     /// The sequence of the node's own key. Its fields are older than [`RequestSequence`], and keep their place in the row.
     fn node_sequence(&self) -> RequestSequence {
-        let last = Some(self.sequence).filter(|_| self.action != Digest::default());
+        let last = (self.action != Digest::default()).then_some(self.sequence);
         RequestSequence { last, action: self.action, requests: self.requests, receipts: self.receipts.clone() }
     }
 

@@ -197,7 +197,7 @@ impl NodeKey {
 
     fn to_pem(&self) -> Zeroizing<String> {
         let body = Zeroizing::new(BASE64.encode(&*self.pkcs8()));
-        Zeroizing::new(format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n", &*body))
+        Zeroizing::new(format!("-----BEGIN PRIVATE KEY-----\n{}\n-----END PRIVATE KEY-----\n", *body))
     }
 
     /// The private key as PKCS#8 DER.

@@ -315,7 +315,7 @@ fn core_error(error: impl fmt::Display) -> StartError {
 /// Checks that the state, the log and the config name the same cluster and the same key.
 fn check(options: &GroupOptions, state: &State, identity: Option<&Identity>) -> Result<(), StartError> {
     let configured = &options.create_cluster.cluster.id;
-    let cluster_of_state = Some(&state.meta.cluster).filter(|_| state.is_created());
+    let cluster_of_state = state.is_created().then_some(&state.meta.cluster);
     let clusters = [cluster_of_state, identity.map(|identity| &identity.cluster)];
     // A state without a log belongs to the super that created the cluster.
     let founder = state.meta.seats.first().map(|row| row.holder.node).filter(|_| identity.is_none());

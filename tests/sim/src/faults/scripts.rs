@@ -117,7 +117,7 @@ impl World {
             }
             Script::TwoFamilies => {
                 // With a single super, a service that lacks its address family would simply be broken.
-                self.services.ipv6_super = Some(random.below(supers.into()) as Id).filter(|_| supers > 1);
+                self.services.ipv6_super = (supers > 1).then_some(random.below(supers.into()) as Id);
                 self.services.ipv4_only = 1 + random.index(followers - 1);
                 for nth in 0..3 {
                     faults.push((Micros::from(nth) * 9 * S, fault(Kill, nth, random.between(S, 5 * S))));

@@ -251,6 +251,7 @@ impl Cursor<'_> {
 }
 
 #[cfg(test)]
+#[expect(clippy::single_range_in_vec_init, reason = "the damaged lines are a list of ranges")]
 mod tests {
     use serde_json::json;
 

@@ -72,16 +72,16 @@ impl Health {
         series.add_gauge("validators_connected", help, Some(self.connected_validators()));
 
         let help = "Signatures that seal a batch of records";
-        series.add_gauge("validators_quorum", help, Some(self.quorum).filter(|_| !self.validators.is_empty()));
+        series.add_gauge("validators_quorum", help, (!self.validators.is_empty()).then_some(self.quorum));
     }
 
     fn add_problems(&self, series: &mut Series) {
         let help = "Batches of records without enough signatures, as seen by the leader; needs an operator if above 0";
-        series.add_gauge("records_stuck_batches", help, Some(self.stuck_batches.len()).filter(|_| self.leads));
+        series.add_gauge("records_stuck_batches", help, self.leads.then_some(self.stuck_batches.len()));
 
         let help = "Supers whose state differs from that of the majority, as seen by the leader; needs an operator if \
                     above 0";
-        series.add_gauge("diverged_supers", help, Some(self.diverged_supers()).filter(|_| self.leads));
+        series.add_gauge("diverged_supers", help, self.leads.then_some(self.diverged_supers()));
 
         let help = "Members that this super refuses for capacity or for their port, and that answer no other super";
         series.add_gauge(

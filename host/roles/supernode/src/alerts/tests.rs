@@ -343,7 +343,7 @@ impl Scene {
             overload: process.load.overload(),
             refused_members: process.refused.waiting(&state),
             other_cluster: process.other_cluster.expected(&state),
-            checks: process.checks.update(&state, Some(&checked).filter(|_| process.rounds > 0)),
+            checks: process.checks.update(&state, (process.rounds > 0).then_some(&checked)),
             large_outages: process.outages.update(&state),
             ..Health::of_state(&state, NodeId([1; 32]), 0, now_ms).with_validators(&state, &validators)
         };

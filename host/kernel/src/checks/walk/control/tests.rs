@@ -35,7 +35,7 @@ fn walked(world: &World, letters: &str) -> PartialReport {
 
         for control in walk.take_controls() {
             let answers = letter(silent.unwrap().0) != b'c' && letter(control.position) != b'd';
-            walk.end_control(control.id, Some(now_us + 300).filter(|_| answers));
+            walk.end_control(control.id, answers.then_some(now_us + 300));
         }
         if let Some((position, _)) = silent.filter(|(_, end_us)| *end_us <= now_us) {
             walk.record(position, CheckResult { verdict: HostReason::Timeout.into(), duration_us: timeout_us as u32 });
@@ -133,7 +133,7 @@ fn a_failure_is_compared_with_the_others_on_its_own_path() {
         controls.note_result(0, Verdict::from(reason).into(), false);
         for control in controls.begin(0, 1_000, u64::from, |_| false) {
             assert!(controls.is_waiting());
-            controls.end(control.id, Some(1).filter(|_| control.id.path() != lost));
+            controls.end(control.id, (control.id.path() != lost).then_some(1));
         }
 
         assert!(!controls.is_waiting());

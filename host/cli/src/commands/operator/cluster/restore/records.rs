@@ -56,7 +56,7 @@ impl BackupRecords {
     }
 
     pub(super) fn to_json(&self) -> Value {
-        let command = Some(&self.import_command).filter(|_| !self.saved.is_empty());
+        let command = (!self.saved.is_empty()).then_some(&self.import_command);
         json!({ "saved": self.saved.len(), "lacking": self.lacking.len(), "import_command": command })
     }
 }
