@@ -81,7 +81,7 @@ impl Operator {
     }
 
     fn payout_digests(&self) -> Digests {
-        list_payouts(self.site()).into_iter().map(|payout| payout.digest).collect()
+        list_payouts(self.site()).into_iter().map(|payout| payout.digest.to_string()).collect()
     }
 
     fn start_supers(&mut self) {
@@ -118,7 +118,8 @@ impl Operator {
     pub fn put_back_majority(&mut self, copy: usize) {
         if self.supers.len() > THIRD && self.away.is_none() {
             // This read also waits until the third super has all payouts.
-            self.away = Some(list_payouts(&self.supers[THIRD]).into_iter().map(|payout| payout.digest).collect());
+            self.away =
+                Some(list_payouts(&self.supers[THIRD]).into_iter().map(|payout| payout.digest.to_string()).collect());
         }
         self.replace_disks(copy, THIRD);
     }
