@@ -63,6 +63,7 @@ use validators::{RETURNS_WITHIN, ValidatorReadings};
 use wire::bulletin::{Bulletin, MemberFacts};
 pub use wording::Wording;
 
+use crate::audit_reports::AuditReports;
 use crate::checks::Checker;
 use crate::checks::problems::CheckWatch;
 use crate::connected_followers::ConnectedFollowers;
@@ -73,7 +74,6 @@ use crate::records::hub::Hub;
 use crate::refused_members::{RefusedMembers, SilentFollowers};
 use crate::rounds::link_watch::LinkWatch;
 use crate::rounds::load_watch::LoadWatch;
-use crate::statements::AuditReports;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -57,16 +57,6 @@ pub struct Checker {
     inner: Arc<Inner>,
 }
 
-/// The policy manager's handle of the checker, which itself holds that manager.
-#[derive(Default)]
-pub(crate) struct WeakChecker(std::sync::Weak<Inner>);
-
-impl WeakChecker {
-    pub(crate) fn upgrade(&self) -> Option<Checker> {
-        self.0.upgrade().map(|inner| Checker { inner })
-    }
-}
-
 struct Inner {
     context: CheckerContext,
     filter: Mutex<Filter>,
@@ -103,7 +93,7 @@ impl Checker {
             stand_in: Mutex::default(),
         };
         let inner = Arc::new(inner);
-        inner.context.policies.set_checker(WeakChecker(Arc::downgrade(&inner)));
+        inner.context.policies.set_checker(Arc::new(candidate::WeakChecker(Arc::downgrade(&inner))));
         Self { inner }
     }
 

@@ -17,6 +17,7 @@
 
 mod addresses;
 pub mod alerts;
+pub mod audit_reports;
 pub mod bulletins;
 pub mod checks;
 pub mod connected_followers;

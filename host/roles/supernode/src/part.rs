@@ -9,6 +9,7 @@ use store::Store;
 use tokio::sync::watch;
 
 use crate::alerts::Alerts;
+use crate::audit_reports::AuditReports;
 use crate::checks::Checker;
 use crate::connected_followers::ConnectedFollowers;
 use crate::early_warnings::LatestWarnings;
@@ -20,7 +21,6 @@ use crate::records::hub::Hub;
 use crate::records::relay::Relay;
 use crate::rounds::main_loop::PingOrder;
 use crate::shadow::Shadows;
-use crate::statements::AuditReports;
 
 /// Handles to the parts of a super.
 pub struct SuperPart {

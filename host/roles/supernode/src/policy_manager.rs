@@ -53,6 +53,7 @@ pub use config_file::ReloadResult;
 pub use credentials::CREDENTIAL_CHECK;
 pub use file_alerts::FileAlerts;
 pub use staging::{ProposalResult, Scheduled, Staged};
+pub(crate) use verdict::CheckTrial;
 pub use verdict::{Assessment, Candidate};
 pub use waiting::{Obstacle, Waiting};
 
@@ -72,7 +73,7 @@ struct Inner {
     store: Arc<Store>,
     /// Limits the verdicts that are computed at a time, because readers can ask for them.
     assessing: tokio::sync::Semaphore,
-    checker: Mutex<crate::checks::WeakChecker>,
+    checker: Mutex<Option<Arc<dyn CheckTrial>>>,
     node: NodeId,
     loader: Loader,
     /// The policies whose compilation has failed. An entry has no effect once `loader` has the policy.

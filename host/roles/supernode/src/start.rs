@@ -34,7 +34,7 @@ use crate::records::relay::Relay;
 use crate::rounds::main_loop::{PingOrder, Supernode, SupernodeContext};
 use crate::rounds::peers::Peers;
 use crate::shadow::Shadows;
-use crate::{SuperPart, handover, notify, statements};
+use crate::{SuperPart, handover, notify};
 
 /// Options of a super, besides its config.
 #[derive(Clone, Default)]
@@ -132,7 +132,7 @@ fn create_part(
     checker.configure(config);
 
     let hub = Hub::new(group.clone(), node);
-    let audit_reports = statements::AuditReports::default();
+    let audit_reports = crate::audit_reports::AuditReports::default();
     let alerts = Alerts::new(AlertSources {
         node,
         group: group.clone(),
@@ -198,7 +198,11 @@ fn watch_cluster(base: &Base, context: &Context, part: &SuperPart, warnings: wat
     let warning = early_warnings::run(group, store, part.policies.clone(), events.clone(), warnings, tasks.draining());
     tasks.spawn("early warnings", warning);
 
-    let watching = part.audit_reports.clone().watch_start(part.group.clone(), part.hub.clone());
+    let (reports, group, hub) = (part.audit_reports.clone(), part.group.clone(), part.hub.clone());
+    let watching = async move {
+        reports.watch_start(&group).await;
+        hub.note_working_group();
+    };
     tasks.spawn_connection("the start of the group", run_until(tasks.draining(), watching));
 
     let files = part.alerts.resume(folder);

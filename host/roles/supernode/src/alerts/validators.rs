@@ -10,9 +10,9 @@ use kernel::{NodeId, State, Term};
 
 use super::copies::CopiesHealth;
 use super::{Attention, Health};
+use crate::audit_reports::AuditReports;
 use crate::findings::{Answer, Answers};
 use crate::records::hub::SelfChecks;
-use crate::statements::AuditReports;
 
 /// Within this time after a validator has connected, it has reported its self-checks, and the others have tried it again.
 const CHECKED_WITHIN: Duration = Duration::from_secs(20);

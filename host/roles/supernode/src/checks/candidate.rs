@@ -5,6 +5,7 @@ use std::time::Duration;
 use api::kinds::ConcernKind;
 use api::view::PolicyConcern;
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::format::pluralize;
 use kernel::checks::CheckMode;
@@ -16,14 +17,25 @@ use policy::PreparedPolicy;
 use tokio::time::{Instant, timeout_at};
 
 use super::Checker;
+use crate::policy_manager::CheckTrial;
 
 const TRIED_MEMBERS: usize = 16;
 /// The request that asks for the verdict must not time out.
 const TRIAL_TIME: Duration = Duration::from_secs(10);
 
+/// The policy manager's handle of the checker, which itself holds that manager.
+pub(super) struct WeakChecker(pub(super) std::sync::Weak<super::Inner>);
+
+impl CheckTrial for WeakChecker {
+    fn concern(&self, check: PreparedPolicy, config: String) -> Option<BoxFuture<'static, Option<PolicyConcern>>> {
+        let checker = Checker { inner: self.0.upgrade()? };
+        Some(Box::pin(async move { checker.concern(&check, &config).await }))
+    }
+}
+
 impl Checker {
     /// What speaks against a check on this super.
-    pub(crate) async fn concern(&self, check: &PreparedPolicy, config: &str) -> Option<PolicyConcern> {
+    async fn concern(&self, check: &PreparedPolicy, config: &str) -> Option<PolicyConcern> {
         // Without the secret, no trial would count.
         if let Some(warning) = self.secret_warning(check.clone(), config).await {
             return Some(PolicyConcern::new(ConcernKind::Other, warning));

@@ -4,10 +4,12 @@
 mod rehearsal;
 
 use std::sync::Arc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::kinds::ConcernKind;
 use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
+use futures_util::future::BoxFuture;
 use kernel::policies::interface::Slot;
 use kernel::policies::{PolicyRow, Switch};
 use kernel::{Digest, State};
@@ -16,7 +18,6 @@ use tokio::task::spawn_blocking;
 
 use self::rehearsal::Material;
 use super::{GroupError, PolicyError, PolicyManager};
-use crate::checks::WeakChecker;
 
 /// How long a verdict waits for this super's compiler. Another super may have staged the policy a moment ago.
 const COMPILER_WAIT: Duration = Duration::from_secs(5);
@@ -37,6 +38,12 @@ pub struct Assessment {
     pub rehearsed: Option<Rehearsed>,
 }
 
+/// Tries a candidate for the check slot on a few members.
+pub(crate) trait CheckTrial: Send + Sync {
+    /// What speaks against the check; `None` if the super has stopped.
+    fn concern(&self, check: PreparedPolicy, config: String) -> Option<BoxFuture<'static, Option<PolicyConcern>>>;
+}
+
 impl PolicyManager {
     /// A stored policy as a candidate; `None` if the state lacks it.
     pub async fn candidate(&self, digest: Digest) -> Option<Box<Candidate>> {
@@ -53,8 +60,8 @@ impl PolicyManager {
     }
 
     /// Lets this checker try the candidates for the check slot.
-    pub(crate) fn set_checker(&self, checker: WeakChecker) {
-        *self.inner.checker.lock() = checker;
+    pub(crate) fn set_checker(&self, checker: Arc<dyn CheckTrial>) {
+        *self.inner.checker.lock() = Some(checker);
     }
 
     /// What speaks against activating a policy now.
@@ -73,8 +80,9 @@ impl PolicyManager {
         };
         // Supers store no replies of services, so a check is tried on a few members.
         if candidate.row.slot == Slot::Check {
-            let checker = self.inner.checker.lock().upgrade().ok_or(PolicyError::Group(GroupError::Stopped))?;
-            let concerns = Vec::from_iter(Box::pin(checker.concern(&policy, &candidate.row.config)).await);
+            let checker = self.inner.checker.lock().clone();
+            let trial = checker.and_then(|checker| checker.concern(policy, candidate.row.config.clone()));
+            let concerns = Vec::from_iter(trial.ok_or(PolicyError::Group(GroupError::Stopped))?.await);
             return Ok(Assessment { verdict: PolicyVerdict { concerns }, rehearsed: None });
         }
 

@@ -21,8 +21,8 @@ use wire::records::{ForwardedRecords, ForwardedRecordsAnswer};
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::hub::Hub;
+use crate::audit_reports::AuditReports;
 use crate::group::{Group, GroupError};
-use crate::statements::AuditReports;
 
 /// Maximum number of [`ForwardChunk`]s that wait for a batch.
 const QUEUE_CAPACITY: usize = 256;

@@ -16,8 +16,8 @@ use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::statements::{self, AuditReport, AuditStart};
 
-use super::AuditReports;
 use super::pages::{Position, RecentPages};
+use crate::audit_reports::AuditReports;
 use crate::group::Group;
 
 /// How long a request waits for the next settlement.

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::Hub;
+use crate::audit_reports::FIRST_REPORT_WITHIN;
 use crate::group::GroupError;
-use crate::statements::FIRST_REPORT_WITHIN;
 
 /// The validators that have not sent a hello to this process.
 #[derive(Default)]
