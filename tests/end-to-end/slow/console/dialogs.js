@@ -60,6 +60,16 @@
     render(null, box);
   }
 
+  const asksBeforeReload = () => !dispatchEvent(new Event("beforeunload", { cancelable: true }));
+
+  /** Closes the dialog, as Escape does in a browser that ignores `closedby`. */
+  async function escape() {
+    const dialog = await find("dialog");
+    const closed = new Promise((resolve) => dialog.addEventListener("close", resolve, { once: true }));
+    dialog.close();
+    await closed;
+  }
+
   /** Confirms, and tries all ways to leave the dialog while the request is held back. */
   async function confirmSlowly(meanwhile) {
     const form = (await find(".preview")).closest("form");
@@ -69,9 +79,7 @@
     await until("request", () => release);
 
     await find("dialog button:disabled", "Cancel");
-    const closed = new Promise((resolve) => form.closest("dialog").addEventListener("close", resolve, { once: true }));
-    form.closest("dialog").close();
-    await closed;
+    await escape();
     await find("dialog[open] button", "Working…");
 
     await meanwhile?.();
@@ -98,8 +106,14 @@
 
     await confirmSlowly();
     await find("dialog .stack:has(> .actions > .primary)", result);
+    if (document.querySelector("dialog .secret")) {
+      await escape();
+      await find("dialog[open][closedby=none] .secret");
+      ensure(asksBeforeReload(), "a reload loses the secret");
+    }
     await click("dialog button", "Done");
     await until("end of the dialog", () => !document.querySelector("dialog"));
+    ensure(!asksBeforeReload(), "a reload asks without a dialog");
   }
 
   const readRewardSlot = async () => (await ask("GET", "v1/policies")).slots.reward;

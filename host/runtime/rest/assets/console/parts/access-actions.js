@@ -28,9 +28,10 @@ const readPermits = async () => (await (await request("v1/permits")).json()).per
 export const describeTerms = (terms) =>
   [terms.class && `class ${terms.class}`, terms.owner && `owner ${short(terms.owner)}`, terms.endpoint].filter(Boolean).join(", ");
 
-const secretView = (text, use) => html`<div class="stack secret">
-  ${code(text)}<p>Copy it now: it is shown only once. ${use}</p>
-</div>`;
+const showSecret = (secret, use) => ({
+  more: html`<div class="stack secret">${code(secret)}<p>Copy it now: it is shown only once. ${use}</p></div>`,
+  hasSecret: true,
+});
 
 const TermsFields = () => html`
   <${NumberField} label="Class, if policies use one" name="class" max=${MAX_CLASS} />
@@ -90,7 +91,7 @@ export const invite = {
           throw new Problem({ detail: "The invitation has expired or was revoked", hint: "Cancel and start again." });
         return {
           text: `This token admits ${count(uses, "node")} until ${time(expiresMs)}.`,
-          more: secretView(
+          ...showSecret(
             `pingward join ${encodeFollowerToken(directory, secret, expiresMs)}`,
             "The owner runs this command on the new node.",
           ),
@@ -176,7 +177,7 @@ export const addOperator = {
       async apply(reason, key) {
         const added = await send("POST", "v1/operators", { name, role, digest, valid_ms: validMs, reason }, { key });
         const until = added.expires_ms ? time(added.expires_ms) : "it is revoked";
-        return { text: `${name} can sign in with this token until ${until}.`, more: secretView(token, "It is valid on all supers.") };
+        return { text: `${name} can sign in with this token until ${until}.`, ...showSecret(token, "It is valid on all supers.") };
       },
     };
   },

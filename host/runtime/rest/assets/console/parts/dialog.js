@@ -16,13 +16,16 @@ const STALE = "The cluster changed after this preview";
 const opened = createStore(null);
 /** Whether a change is in flight. Closing the dialog would not stop it, but would lose its result. */
 const sending = createStore(false);
+/** Whether the result has a secret that is shown only once. Only the button closes the dialog then. */
+const showsSecret = createStore(false);
+const mustStay = () => sending.get() || showsSecret.get();
 /** Whether the open dialog has made its change. */
 let hasChanged = false;
 const close = () => document.querySelector("dialog")?.close();
 
 export const openSignIn = () => opened.set(SIGN_IN);
 
-addEventListener("beforeunload", (event) => void (sending.get() && event.preventDefault()));
+addEventListener("beforeunload", (event) => void (mustStay() && event.preventDefault()));
 
 function ActionButton({ action, style }) {
   const isAllowed = useRole(action.needs);
@@ -46,18 +49,26 @@ function ActionButton({ action, style }) {
  * `effect` names all that the change ends or replaces. `preview` reads that with `readCondition`.
  *
  * `apply(reason, key)` makes the change, and sends that condition along. It returns a sentence about the result, or
- * `{ text, more }` with a view to show below the sentence.
+ * `{ text, more }` with a view to show below the sentence, and with `hasSecret` if that view cannot be shown again.
  */
 export const actionButton = (action, style) =>
   html`<${ActionButton} key=${action.title} action=${action} style=${style} />`;
 
-function Result({ text, more }) {
+function Result({ text, more, hasSecret = false }) {
   const button = useRef();
   useLayoutEffect(() => button.current.focus(), []);
+  useLayoutEffect(() => {
+    showsSecret.set(hasSecret);
+    return () => showsSecret.set(false);
+  }, []);
+  function done() {
+    showsSecret.set(false);
+    close();
+  }
   return html`<div class="stack">
     <div role="alert"><${Notice} tone="good" title=${text} /></div>
     ${more}
-    <div class="actions"><button ref=${button} class="primary" onClick=${close}>Done</button></div>
+    <div class="actions"><button ref=${button} class="primary" onClick=${done}>Done</button></div>
   </div>`;
 }
 
@@ -140,7 +151,7 @@ function Steps({ action }) {
 }
 
 export function Dialogs() {
-  const [action, isSending] = [useStore(opened), useStore(sending)];
+  const [action, isSending, hasSecret] = [useStore(opened), useStore(sending), useStore(showsSecret)];
   const dialog = useRef();
   // One action can lead to the next one in the same dialog.
   useLayoutEffect(() => void (dialog.current?.open || dialog.current?.showModal()), [action]);
@@ -148,7 +159,7 @@ export function Dialogs() {
     // The event arrives late, when the next action may be open already.
     if (event.target.open) return;
     // A browser that ignores `closedby` still closes the dialog at Escape.
-    if (sending.get()) return event.target.showModal();
+    if (mustStay()) return event.target.showModal();
 
     opened.set(null);
     // The browser returns the focus to the action's button, which a change often removes.
@@ -157,7 +168,7 @@ export function Dialogs() {
   }
   return (
     action &&
-    html`<dialog ref=${dialog} aria-labelledby="dialog-title" closedby=${isSending ? "none" : "closerequest"} onClose=${onClose}>
+    html`<dialog ref=${dialog} aria-labelledby="dialog-title" closedby=${isSending || hasSecret ? "none" : "closerequest"} onClose=${onClose}>
     <h2 id="dialog-title">${action.title}</h2>
     ${action === SIGN_IN ? html`<${SignIn} cancel=${close} done=${close} />` : html`<${Steps} key=${action} action=${action} />`}
   </dialog>`
