@@ -67,6 +67,12 @@ fn a_proof_names_its_signers(tab: &mut Tab, site: &Site, validator: &Site) {
         tab.see(".notice", verdict);
         tab.see(".facts", &signer);
     }
+    let note = site.folder.join("note.json");
+    std::fs::write(&note, "{}").unwrap();
+    tab.choose_file("[type=file]", &note);
+    tab.see(".notice", "note.json has no keys of validators");
+    tab.wait_for("!document.querySelector('main').textContent.includes('this node lacks')");
+
     tab.choose_file("[type=file]", &old_keys);
     tab.see(".notice", "Get newer keys");
 }

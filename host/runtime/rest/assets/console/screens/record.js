@@ -18,11 +18,15 @@ const CHECK_COLUMNS = {
   Detail: (check) => check.text,
 };
 
-function Verdict({ checks, state }) {
+/** `badFile` is the name of a chosen file that has no keys. */
+function Verdict({ checks, state, badFile }) {
   const has = (wanted) => checks.some(({ result }) => result === wanted);
   if (has("failed")) {
     const { text } = checks.find(({ result }) => result === "failed");
     return html`<${Notice} tone="bad" title="The proof is invalid" quote=${text} hint="Do not trust this record." />`;
+  }
+  if (badFile) {
+    return html`<${Failure} error=${{ message: `${badFile} has no keys of validators`, hint: "Choose a file from `pingward validators keys`." }} />`;
   }
   if (has("not confirmed")) {
     return html`<${Notice} tone="warn" title="Get newer keys"
@@ -46,13 +50,13 @@ function Proof({ record, wanted }) {
     const [file] = target.files;
     setOwn(file && { name: file.name, directory: parseKeys(await file.slice(0, MAX_KEYS_BYTES).text()) });
   }
-  const badFile = own && !directory && { message: `${own.name} has no keys of validators` };
+  const badFile = own && !directory && own.name;
   const trusted = own
     ? "this page's code, and your file for the validators' keys"
     : "this page's code and the validators' keys";
   return html`<${Card} title="Proof">
     <${Loaded} from=${{ data: checks }}>
-      ${() => html`<${Verdict} checks=${checks} state=${record.state} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
+      ${() => html`<${Verdict} checks=${checks} state=${record.state} badFile=${badFile} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
     <//>
     <${Facts} of=${{ "Signed by": signerList(record.certificate.signatures, directory) }} />
     <h3>What this check trusts</h3>
@@ -65,7 +69,7 @@ function Proof({ record, wanted }) {
       <span>${withCode("Use your own keys, from `pingward validators keys`")}</span>
       <input type="file" accept=".json" onChange=${chooseKeys} />
     </label>
-    <${Failure} error=${own ? badFile : served.error} />
+    <${Failure} error=${!own && served.error} />
   <//>`;
 }
 
