@@ -315,6 +315,13 @@ fn new_screens_fit_a_phone(tab: &mut Tab, api: &str) {
         tab.see_without_overflow(api, screen, selector, text);
     }
     tab.wait_for("document.querySelector('header nav').offsetHeight < 60");
+
+    let narrow = json!({ "width": 320, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+    tab.call("Emulation.setDeviceMetricsOverride", &narrow);
+    tab.see_without_overflow(api, "my-nodes", "td", "f-3");
+    tab.wait_for(
+        "(cell => cell.offsetWidth === cell.parentNode.offsetWidth)(document.querySelector('[data-label=Node]'))",
+    );
     tab.assert_no_problems(&[]);
 }
 
