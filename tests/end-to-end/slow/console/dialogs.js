@@ -242,6 +242,7 @@
       await open("nodes/f-1", "Ban");
       await change({ fields: { length: "3" }, rival: rival("f-1", "it cheats"), replaced: "This replaces a ban", result: "is banned" });
       await open("activity?only=in-force", "Lift");
+      for (const [label, text] of Object.entries({ Time: ":", By: "operator", Ends: "about" })) await find(`[data-label=${label}]`, text);
       await change({ rival: rival("f-1", "it still cheats"), replaced: "it still cheats", result: "in good standing" });
       await find(".card", "No ban is in force");
       await rival("f-2", "for an objection")();

@@ -1,6 +1,7 @@
 // The table of bans.
 
 import { html } from "../vendor/preact.js";
+import { get } from "../lib/api.js";
 import { NONE, actor, capitalize, time, withLocalTimes } from "../lib/format.js";
 import { useResource } from "../lib/resource.js";
 import { setQuery } from "../lib/router.js";
@@ -13,6 +14,7 @@ import { History, PagedTable } from "./table.js";
 
 const isInForce = (ban) => ban.active && !ban.over;
 const LiftButton = ({ ban }) => (useRole("operator") ? actionButton(liftBan(ban), "link") : "in force");
+const endCell = (round, ms) => html`<span class="nowrap" title="after round ${round}">about ${time(ms)}</span>`;
 
 const FILTERS = [
   ["", "All bans"],
@@ -21,25 +23,36 @@ const FILTERS = [
 const BANNED_COLUMNS = {
   Node: nodeLink,
   Cause: (node) => capitalize(withLocalTimes(node.state_cause ?? node.reason ?? NONE)),
+  Time: ({ began }) => time(began?.time_ms),
+  By: ({ began }) => (began ? actor(began.by) : NONE),
+  Ends: ({ ban }) => (ban ? endCell(ban.until_round, ban.until_ms) : NONE),
   State: (node) => html`<${LiftButton} ban=${node} />`,
 };
 
+/** A page of nodes, each with its `ban`, and with the change of standing that `began` it if history has that. */
+async function readBanned(path) {
+  const page = await get(path);
+  const nodes = page.nodes.map(async ({ node }) => {
+    const [detail, { moves }] = await Promise.all([get(`v1/nodes/${node}`), get(`v1/nodes/${node}/moves?limit=10`)]);
+    return { ...detail, began: moves.findLast(({ to }) => to === "banned") };
+  });
+  return { ...page, nodes: await Promise.all(nodes) };
+}
+
 /** History can have forgotten the start of a long ban, so this lists the nodes. */
 const BansInForce = () => html`
-  <${PagedTable} path="v1/nodes?standing=banned&sort=name" field="nodes" columns=${BANNED_COLUMNS} rowKey=${({ node }) => node} none="No ban is in force." />`;
+  <${PagedTable} path="v1/nodes?standing=banned&sort=name" field="nodes" limit=${10} gapMs=${5_000} load=${readBanned}
+    columns=${BANNED_COLUMNS} rowKey=${({ node }) => node} none="No ban is in force." />`;
 
 function AllBans({ status }) {
   const roundMs = useResource("v1/settings", { gapMs: 60_000 }).data?.settings["round.interval_ms"];
-  const end = (round) => time(status.settled_ms + (round - status.round) * roundMs);
+  const end = (round) => status.settled_ms + (round - status.round) * roundMs;
   const columns = {
     Node: nodeLink,
     Cause: (ban) => causeOf(ban, ban.active),
     Time: (ban) => time(ban.time_ms),
     By: (ban) => actor(ban.by),
-    Ends: (ban) =>
-      isInForce(ban) && roundMs
-        ? html`<span class="nowrap" title="after round ${ban.until_round}">about ${end(ban.until_round)}</span>`
-        : NONE,
+    Ends: (ban) => (isInForce(ban) && roundMs ? endCell(ban.until_round, end(ban.until_round)) : NONE),
     State: (ban) => (isInForce(ban) ? html`<${LiftButton} ban=${ban} />` : html`<span class="muted">ended</span>`),
   };
   return html`<${History} path="v1/bans" field="bans" columns=${columns} none="No node has been banned." />`;

@@ -36,10 +36,10 @@ const BACKWARDS = {
 };
 
 /** A resource with one page of the list `field`, and the `pager` for it. The address has the page, in the parameter `name`. */
-export function usePage(path, field, { name = field, limit = 50, gapMs, direction = FORWARDS } = {}) {
+export function usePage(path, field, { name = field, limit = 50, gapMs, load, direction = FORWARDS } = {}) {
   const position = useStore(route).query[name];
   const query = new URLSearchParams({ limit, ...(position && { [direction.parameter]: position }) });
-  const page = useResource(`${path}${path.includes("?") ? "&" : "?"}${query}`, { gapMs });
+  const page = useResource(`${path}${path.includes("?") ? "&" : "?"}${query}`, { gapMs, load });
   const further = page.data?.[direction.link];
   const pager =
     (position || further) &&
@@ -50,8 +50,8 @@ export function usePage(path, field, { name = field, limit = 50, gapMs, directio
   return { ...page, rows: page.data && direction.order(page.data[field]), pager };
 }
 
-export function PagedTable({ path, field, limit, gapMs, direction, ...table }) {
-  const page = usePage(path, field, { limit, gapMs, direction });
+export function PagedTable({ path, field, limit, gapMs, load, direction, ...table }) {
+  const page = usePage(path, field, { limit, gapMs, load, direction });
   // A filtered page can be empty although others are not.
   const none = page.pager ? "This page has no entries." : table.none;
   return html`<${Loaded} from=${page}>${() => html`<${Table} rows=${page.rows} ...${table} none=${none} />`}<//>${page.pager}`;
