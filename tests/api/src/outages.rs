@@ -38,6 +38,7 @@ async fn outages_are_selected_by_node_label_and_time() {
     assert_eq!(nodes(&rig, "list=mirrors").await, json!([]));
     assert_eq!(nodes(&rig, &format!("from={}&to={}", time(25), time(45))).await, json!([2, 1].map(id)));
     assert_eq!(nodes(&rig, &format!("from={}&after=0", time(25))).await, json!([2, 1, 3].map(id)));
+    assert_eq!(nodes(&rig, &format!("from={}", time(86_400))).await, json!([]), "the ongoing one is not tomorrow's");
     assert_eq!(rig.get(&format!("/v1/outages?node={}", id(99))).await.code(), "unknown_node");
     assert_eq!(rig.get("/v1/outages?from=yesterday").await.code(), "bad_query");
 }

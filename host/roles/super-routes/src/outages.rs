@@ -52,7 +52,7 @@ pub async fn outages(
 ) -> Result<ReadResponse<OutageList>, Problem> {
     let limit = query.limit(HISTORY_PAGE)?;
     let seek = query.seek()?;
-    let period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
+    let mut period = Period::parse(query.from.as_deref(), query.to.as_deref())?;
     let freshness = app.await_freshness(query.level()).await?;
 
     let owner = caller.only_about(&app);
@@ -68,6 +68,11 @@ pub async fn outages(
 
     let filter = MemberFilter { owner, node, labels: query.label, list: query.list };
     let reader = select_members(&app, freshness, filter).await?;
+
+    // An ongoing outage has no end, but it has not lasted into a period that is still to come.
+    if period.from_ms > reader.now_ms.max(app.part.group.now_ms()) {
+        period.to_ms = 0;
+    }
 
     app.history(
         freshness,
