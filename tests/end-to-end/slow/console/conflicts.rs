@@ -92,7 +92,9 @@ fn the_console_asks_before_it_replaces_a_scheduled_change() {
     tab.sign_in(&admin_token(&site.folder.join("data")));
 
     tab.click(".card:has(h2 .info) button", "Activate…");
-    tab.see(".preview [role=alert]", "would cancel the change that is scheduled");
+    let digest = get(&site.api, "/v1/policies")["slots"]["reward"]["scheduled"]["digest"].take();
+    let digits = &digest.as_str().unwrap()["sha256:".len()..][..8];
+    tab.see(".preview [role=alert]", &format!("would cancel the change to reward-flat ({digits}) that is scheduled"));
     tab.fill("[name=reason]", "a test");
     tab.wait_for("!document.querySelector('[name=despite]').form.checkValidity()");
     tab.click(".preview label", "Activate the policy despite the warning");

@@ -140,8 +140,15 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         } else {
             "To keep that change, wait for its round, or include it in this policy"
         };
+        let target = match scheduled.policy.and_then(|digest| state.policies.get_key_value(&digest)) {
+            Some((digest, policy)) => {
+                format!("{} ({:.8})", policy.description.name, digest.to_string().trim_start_matches("sha256:"))
+            }
+            None => "no policy".into(),
+        };
+        let round = scheduled.round.0;
         let text =
-            format!("the policy would cancel the change that is scheduled for round {}. {sequel}", scheduled.round.0);
+            format!("the policy would cancel the change to {target} that is scheduled for round {round}. {sequel}");
         concerns.push(PolicyConcern::new(ConcernKind::ReplacesScheduled, text));
     }
     concerns

@@ -205,7 +205,7 @@ export const rollBack = (slot) => ({
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>
             ${slot === "check" && !active && html`<p>While checks are enforced, nobody is paid without a check.</p>`}`
         : html`<p>${policyName(previous)} replaces ${policyName(active)}. Past bans and payments stay.${describeRollback(previous)}</p>
-            ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch is cancelled.</p>`}
+            ${scheduled && scheduled.digest !== previous.digest && html`<p>The scheduled switch to ${policyName(scheduled.policy)} is cancelled.</p>`}
             ${question(warnings)}
             <${Switch} slot=${slot} policy=${previous} />`,
       async apply(reason, key) {
