@@ -221,8 +221,8 @@ impl ChangeContext {
         let to = change.to.as_str();
         // Rows of earlier releases lack the interval of their time.
         let interval_ms = change.interval_ms.unwrap_or(self.settings.interval_ms);
+        let others = Settings { interval_ms, ..self.settings.clone() };
         if let Some(ChangeSubject::Setting(key)) = subject {
-            let others = Settings { interval_ms, ..self.settings.clone() };
             return vec![Difference::of_setting(key, (from, &others), (to, &others))];
         }
 
@@ -234,7 +234,7 @@ impl ChangeContext {
             return Vec::new();
         }
 
-        Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), interval_ms)
+        Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), &others)
     }
 
     fn replaced(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Option<ReplacedPolicy> {

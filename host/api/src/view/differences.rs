@@ -105,11 +105,11 @@ impl Difference {
 
     /// What changes if a policy replaces the active one of a slot.
     pub fn to_active(slot: Slot, policy: PolicyParts<'_>, state: &State) -> Vec<Self> {
-        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), state.meta.settings.interval_ms)
+        Self::of_policies(state.active(slot).map(|(_, row)| row.into()), Some(policy), &state.meta.settings)
     }
 
     /// What changes if `new` replaces `old`. `None` is a slot without a policy.
-    pub fn of_policies(old: Option<PolicyParts<'_>>, new: Option<PolicyParts<'_>>, interval_ms: u64) -> Vec<Self> {
+    pub fn of_policies(old: Option<PolicyParts<'_>>, new: Option<PolicyParts<'_>>, settings: &Settings) -> Vec<Self> {
         let name = |policy: Option<PolicyParts<'_>>| policy.map(|policy| policy.description.name.clone());
         let is_same_name = name(old) == name(new);
 
@@ -127,14 +127,14 @@ impl Difference {
         }
 
         let Some(new) = new else { return differences };
-        let old = old.map(|old| Config::of(old, interval_ms)).unwrap_or_default();
-        let new = Config::of(new, interval_ms);
+        let old = old.map(|old| Config::of(old, settings.interval_ms)).unwrap_or_default();
+        let new = Config::of(new, settings.interval_ms);
 
         // A key that only another kind of policy has does not return to a default: it no longer exists.
         let missing = if is_same_name { "default" } else { "none" };
         for key in old.values.keys().chain(new.values.keys()).collect::<BTreeSet<_>>() {
-            let before = old.side(key, missing, interval_ms);
-            let after = new.side(key, missing, interval_ms);
+            let before = old.side(key, missing, settings);
+            let after = new.side(key, missing, settings);
             if before.value != after.value {
                 let obsolete = !is_same_name && after.value.is_null();
                 let difference = Self::new(key, before, after, new.meaning(key).or_else(|| old.meaning(key)));
@@ -266,9 +266,20 @@ impl Config {
         documented.or_else(|| Unit::of_key(key))
     }
 
-    fn side(&self, key: &str, missing: &'static str, interval_ms: u64) -> Side {
+    /// A number in words. If the cluster cuts the bans that a builtin asks for, this has both lengths.
+    fn readable(&self, key: &str, number: u64, settings: &Settings) -> Option<String> {
+        let text = self.unit(key)?.readable(number, settings.interval_ms);
+        let longest = settings.longest_ban_rounds();
+        if self.texts.is_some() && key == "ban_rounds" && number > longest {
+            let longest = Unit::Rounds.readable(longest, settings.interval_ms);
+            return Some(format!("{text}, but guardrails.ban_rounds_max cuts a ban to {longest}"));
+        }
+        Some(text)
+    }
+
+    fn side(&self, key: &str, missing: &'static str, settings: &Settings) -> Side {
         let value = self.values.get(key).cloned().unwrap_or_default();
-        let readable = self.unit(key).zip(value.as_u64()).map(|(unit, number)| unit.readable(number, interval_ms));
+        let readable = value.as_u64().and_then(|number| self.readable(key, number, settings));
         // All defaults of a documented policy are known, so a missing value is really none.
         Side { value, readable, missing: if self.docs.is_some() { "none" } else { missing } }
     }
@@ -307,15 +318,16 @@ pub struct ConfigKey {
 }
 
 impl PolicyAbout {
-    /// Describes a policy. Rounds are converted with `interval_ms`.
-    pub fn of(policy: PolicyParts<'_>, interval_ms: u64) -> Self {
+    /// Describes a policy. Rounds are converted with the interval of `settings`.
+    pub fn of(policy: PolicyParts<'_>, settings: &Settings) -> Self {
+        let interval_ms = settings.interval_ms;
         let config = Config::of(policy, interval_ms);
         let written: Map<String, Value> = serde_json::from_str(policy.config).unwrap_or_default();
 
         let view = |key: &str, default: Value, example: &str| ConfigKey {
             key: key.into(),
             value: written.get(key).unwrap_or(&default).clone(),
-            readable: config.side(key, "", interval_ms).readable,
+            readable: config.side(key, "", settings).readable,
             default,
             example: serde_json::from_str(example).unwrap_or_default(),
             unit: config.unit(key).map(|unit| unit.name().into()),
@@ -348,7 +360,10 @@ mod tests {
         let old = PolicyParts { component: Digest::of(old.0), config: old.2, description: &before };
         let new = PolicyParts { component: Digest::of(new.0), config: new.2, description: &after };
 
-        Difference::of_policies(Some(old), Some(new), 10_000).into_iter().map(|difference| difference.text).collect()
+        Difference::of_policies(Some(old), Some(new), &Settings::default())
+            .into_iter()
+            .map(|difference| difference.text)
+            .collect()
     }
 
     #[test]
@@ -367,10 +382,19 @@ mod tests {
         let policy =
             PolicyParts { component: Digest::of(builtin::BAN.component), config: "{}", description: &description };
         for (interval_ms, rounds, readable) in [(10_000, 60, "10 min"), (900_000, 4, "1 h"), (3_600_000, 1, "1 h")] {
-            let key = PolicyAbout::of(policy, interval_ms).keys.remove(3);
+            let key = PolicyAbout::of(policy, &Settings { interval_ms, ..Settings::default() }).keys.remove(3);
             assert_eq!([key.value.as_u64(), key.default.as_u64()], [Some(rounds); 2]);
             assert_eq!(key.readable.as_deref(), Some(readable));
         }
+    }
+
+    #[test]
+    fn a_ban_beyond_the_limit_shows_both_lengths() {
+        let strikes = |config| (builtin::BAN.component, "ban-strikes", config);
+        assert_eq!(
+            texts(strikes(r#"{"ban_rounds":259200}"#), strikes(r#"{"ban_rounds":345600}"#)),
+            ["ban_rounds: 259200 → 345600 (30 d → 40 d, but guardrails.ban_rounds_max cuts a ban to 30 d)"]
+        );
     }
 
     #[test]
@@ -403,7 +427,7 @@ mod tests {
             let old =
                 PolicyParts { component: Digest::of(b"a"), config: r#"{"x":1}"#, description: &describe("first") };
             let new = PolicyParts { component: Digest::of(b"b"), config: "{}", description: &describe(name) };
-            let differences = Difference::of_policies(Some(old), Some(new), 10_000);
+            let differences = Difference::of_policies(Some(old), Some(new), &Settings::default());
             differences.into_iter().map(|difference| (difference.short_text, difference.obsolete)).collect::<Vec<_>>()
         };
 

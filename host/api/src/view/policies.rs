@@ -491,7 +491,7 @@ impl PolicyView {
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),
-            about: PolicyAbout::of(row.into(), state.meta.settings.interval_ms),
+            about: PolicyAbout::of(row.into(), &state.meta.settings),
             diff: Difference::to_active(row.slot, row.into(), state),
         }
     }

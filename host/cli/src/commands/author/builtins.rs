@@ -39,7 +39,7 @@ impl Builtins {
 fn about(builtin: &Builtin) -> PolicyAbout {
     let description = Description { name: builtin.name.into(), ..Description::default() };
     let parts = PolicyParts { component: Digest::of(builtin.component), config: "{}", description: &description };
-    PolicyAbout::of(parts, Settings::default().interval_ms)
+    PolicyAbout::of(parts, &Settings::default())
 }
 
 fn builtin_json(builtin: &Builtin) -> Value {

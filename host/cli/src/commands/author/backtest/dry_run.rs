@@ -1,9 +1,10 @@
 //! `pingward policy stage --dry-run`: a backtest of one policy, with the answer of a shadow.
 
-use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, ShadowView, non_empty};
+use api::view::{Difference, DryRunView, PoliciesView, PolicyAbout, PolicyParts, SettingsView, ShadowView, non_empty};
 use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
+use kernel::Settings;
 use kernel::policies::PolicyRow;
 use kernel::policies::Switch;
 use kernel::policies::interface::Slot;
@@ -96,6 +97,10 @@ fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Re
 async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<DryRunView, Failure> {
     let policies = api.read::<PoliciesView>("/v1/policies").await?;
     let interval_ms = interval_ms(api).await?;
+    let SettingsView { settings, .. } = api.read("/v1/settings").await?;
+    let longest = settings.get("guardrails.ban_rounds_max").and_then(Value::as_u64);
+    let ban_rounds_max = longest.ok_or_else(|| Failure::plain("the super does not report the longest ban"))?;
+    let settings = Settings { interval_ms, ban_rounds_max, ..Settings::default() };
 
     let active = policies.slots.get(row.slot).active.as_ref().and_then(|active| {
         let mut description = row.description.clone();
@@ -120,8 +125,8 @@ async fn compare_with_active(api: &ApiClient, row: &PolicyRow) -> Result<DryRunV
     Ok(DryRunView {
         name: non_empty(&row.description.name),
         version: non_empty(&row.description.version),
-        about: PolicyAbout::of(row.into(), interval_ms),
-        diff: Difference::of_policies(active, Some(row.into()), interval_ms),
+        about: PolicyAbout::of(row.into(), &settings),
+        diff: Difference::of_policies(active, Some(row.into()), &settings),
         notes: Vec::from_iter(active.and_then(|active| active.reset_keys_note(row.into(), interval_ms))),
         handover,
         ..DryRunView::default()

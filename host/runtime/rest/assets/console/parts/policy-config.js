@@ -11,7 +11,7 @@ const show = (value) => (value == null ? NONE : JSON.stringify(value));
 const KEY_COLUMNS = {
   Key: ({ key }) => html`<span class="mono">${key}</span>`,
   Value: ({ value, readable }) =>
-    html`<span class="mono">${show(value)}</span> ${readable && html`<span class="muted nowrap">(${readable})</span>`}`,
+    html`<span class="mono">${show(value)}</span> ${readable && html`<span class="muted">(${readable})</span>`}`,
 };
 const MEANING_COLUMNS = {
   Default: (key) => html`<span class="mono">${show(key.default)}</span>`,
