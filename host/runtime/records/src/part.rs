@@ -74,10 +74,8 @@ impl RecordsPart {
 
     /// Checks whether records can be written to disk, and whether all are there. A node that stores none passes.
     pub fn checks(&self) -> [Check; 2] {
-        let is_gone = self.stores().is_some_and(|stores| stores.is_file_gone());
-        let failure = if is_gone { Some(FILE_GONE.to_owned()) } else { self.failure() };
         [
-            Check::required("keeps_records", failure.map(|why| format!("no records are stored: {why}"))),
+            Check::required("keeps_records", self.failure().map(|why| format!("no records are stored: {why}"))),
             Check::optional("has_all_records", self.incompleteness().filter(|_| self.stores_records())),
         ]
     }
@@ -92,7 +90,13 @@ impl RecordsPart {
     }
 
     fn failure(&self) -> Option<String> {
-        self.stores().and_then(|stores| stores.failure()).or_else(|| self.open_failure.borrow().clone())
+        // Files that are gone also count as damaged, but the remedy for damage does not fit them.
+        let of_stores = match self.stores() {
+            Some(stores) if stores.is_file_gone() => Some(FILE_GONE.to_owned()),
+            Some(stores) => stores.failure(),
+            None => None,
+        };
+        of_stores.or_else(|| self.open_failure.borrow().clone())
     }
 
     /// Why this node stores no new records at the moment.

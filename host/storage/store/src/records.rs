@@ -161,6 +161,11 @@ impl Records {
             return Ok(());
         };
 
+        // Opening would create an empty file, which would then pass for the one that is gone.
+        if self.is_file_gone().map_err(disk_error)? {
+            return Err(disk_error(std::io::Error::other("the file was deleted or replaced: is its disk mounted?")));
+        }
+
         // Opening the disk clears its damage, but the failure must last until the file is open.
         let rejected =
             std::mem::replace(&mut *self.failure.lock(), WriteFailure { error: Some(error), must_reopen: true });

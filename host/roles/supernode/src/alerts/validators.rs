@@ -121,7 +121,7 @@ pub(super) fn unreachable(health: &Health) -> Answers<UnreachableValidator<'_>> 
 
     let mut all = Answers::default();
     for (validator, own) in &health.self_checks {
-        // A validator that reaches nobody says nothing against the others, which may be healthy.
+        // The failed calls of a validator that reaches nobody do not count against the others, which may be healthy.
         let is_isolated = reaches_nobody(health, validator, own.as_ref());
         let callers = health.self_checks.iter().filter(|(caller, checks)| {
             caller.node != validator.node

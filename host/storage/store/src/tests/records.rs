@@ -224,6 +224,7 @@ fn reopening_does_not_create_a_missing_file() {
     let error = records.reopen().unwrap_err().to_string();
     assert!(error.contains("is its disk mounted"), "{error}");
     assert!(records.failure().is_some());
+    assert!(!path.exists() && records.is_file_gone().unwrap());
 }
 
 #[test]
