@@ -71,6 +71,7 @@ mod long {
         a_validator_is_cloned: CLONED_VALIDATOR,
         the_state_of_the_leader_is_moved_away: MOVED_STATE,
         the_records_of_a_validator_are_deleted: DELETED_RECORDS,
+        all_records_and_segments_of_a_validator_are_deleted: EMPTIED_VALIDATOR,
     }
 }
 

@@ -177,8 +177,8 @@ pub struct GroupStatus {
     /// Number of signatures that seal a batch of records.
     pub quorum: usize,
     /// State of the records, as the leader sees it: `ok`, `tolerates no failure`, `no validators`, `lost history`, `no majority of the supers`,
-    /// `no policy`, `failing policy`, `too few
-    /// validators connected`, or `stuck(b)` with the first batch that gets no quorum.
+    /// `no policy`, `failing policy`, `too few validators connected`, `too few validators can sign`,
+    /// or `stuck(b)` with the first batch that gets no quorum.
     pub records: String,
     /// Number of voters in the group of supers.
     pub voters: usize,

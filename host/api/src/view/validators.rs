@@ -79,6 +79,9 @@ pub struct ValidatorView {
     pub connected: bool,
     /// Whether it is connected to the leader, which needs it to seal records. Null without fresh word of the leader.
     pub connected_to_leader: Option<bool>,
+    /// Whether it has reported that it cannot write its records, so that it signs none. Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cannot_write: bool,
     /// Number of sealed records that it stores, by its last report. Null if it has not connected since this super
     /// started.
     pub records_stored: Option<u64>,

@@ -78,15 +78,16 @@ fn is_connected(validator: &ValidatorView) -> bool {
 }
 
 fn tolerance_text(answer: &ValidatorsView) -> String {
-    let missing = answer.validators.iter().filter(|validator| !is_connected(validator)).count();
-    let without = pluralize(&missing, "validator is", "validators are");
+    let missing =
+        answer.validators.iter().filter(|validator| !is_connected(validator) || validator.cannot_write).count();
+    let without = pluralize(&missing, "validator", "validators");
 
     match answer.tolerates.checked_sub(missing) {
-        None => format!("nothing: {without} not connected, so the quorum is lost"),
+        None => format!("nothing: {without} cannot sign, so the quorum is lost"),
         Some(0) if missing == 0 => "no failures: with 4 validators, one may fail".into(),
-        Some(0) => format!("no further failure: {without} not connected"),
+        Some(0) => format!("no further failure: {without} cannot sign"),
         Some(left) if missing == 0 => pluralize(&left, "failure", "failures"),
-        Some(left) => format!("{}: {without} not connected", pluralize(&left, "further failure", "further failures")),
+        Some(left) => format!("{}: {without} cannot sign", pluralize(&left, "further failure", "further failures")),
     }
 }
 
@@ -112,6 +113,11 @@ fn validators_text(answer: &ValidatorsView) -> String {
         ("records refused", field(&answer.refused)),
         ("batches waiting", field(&answer.pending_batches)),
     ];
+
+    for validator in answer.validators.iter().filter(|validator| validator.cannot_write) {
+        let name = if validator.name.is_some() { field(&validator.name) } else { short(&validator.node) };
+        rows.push(("cannot write", format!("{name}; `pingward doctor` on it shows why")));
+    }
 
     if let Some(copies) = &answer.copies {
         if copies.scarce > 0 {

@@ -2,6 +2,7 @@
 //!
 //! The status route and the summary of the network's health both use `RecordsState`, so they agree.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use api::view::{Stoppage, tolerated_failures};
@@ -26,6 +27,7 @@ pub(crate) enum RecordsState {
     NoPolicy,
     FailingPolicy,
     TooFewConnected,
+    TooFewSigning,
     Stuck { batch: u64 },
 }
 
@@ -37,7 +39,7 @@ impl RecordsState {
             None if health.leads || has_leader_report => None,
             None => overdue_batch(state),
         };
-        let connected = health.leaders_validators.unwrap_or_else(|| health.connected_validators());
+        let connected = health.leaders_validators.as_ref().map_or_else(|| health.connected_validators(), BTreeSet::len);
         let validators = state.validators.set.len();
 
         // The first state that applies is reported.
@@ -53,6 +55,8 @@ impl RecordsState {
             Self::NoPolicy
         } else if connected < health.quorum {
             Self::TooFewConnected
+        } else if health.signing_validators() < health.quorum {
+            Self::TooFewSigning
         } else if is_signing_broken(state) {
             Self::FailingPolicy
         } else if state.quorum() == validators {
@@ -75,6 +79,7 @@ impl fmt::Display for RecordsState {
             Self::NoPolicy => f.write_str("no policy"),
             Self::FailingPolicy => f.write_str("failing policy"),
             Self::TooFewConnected => f.write_str("too few validators connected"),
+            Self::TooFewSigning => f.write_str("too few validators can sign"),
             Self::Stuck { batch } => write!(f, "stuck({batch})"),
         }
     }
@@ -118,6 +123,7 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
         | RecordsState::NoMajority
         | RecordsState::NoPolicy
         | RecordsState::TooFewConnected
+        | RecordsState::TooFewSigning
         | RecordsState::Stuck { .. } => {
             all.push(Stoppage::Sealing);
         }

@@ -339,7 +339,7 @@ impl Alerts {
         let is_voter = members.iter().any(|member| member.key == self.node && member.voter);
         Health {
             has_other_super_quorum: is_voter && fresh.values().any(|it| it.quorum_for_ms.is_some()),
-            leaders_validators: self.hub.bulletins().of_other_leader().map(|leader| leader.validators.len()),
+            leaders_validators: self.hub.bulletins().of_other_leader().map(|leader| leader.validators.clone()),
             hooks: self.hooks.iter().flat_map(Sink::hook_states).collect(),
             leader: leader.filter(|leader| !is_silent(leader)),
             leads: leader == Some(self.node),

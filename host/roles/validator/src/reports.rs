@@ -97,7 +97,9 @@ async fn report_disk(stores: RecordStores, out: mpsc::Sender<pb::FromValidator>)
 async fn report_self_checks(stores: RecordStores, reach: LatestReach, out: mpsc::Sender<pb::FromValidator>) {
     let mut reported = Vec::new();
     while !out.is_closed() {
-        let mut results = vec![FromValidator::FileGone(stores.is_file_gone())];
+        let cannot_write = stores.current().failure().is_some();
+        let mut results =
+            vec![FromValidator::FileGone(stores.is_file_gone()), FromValidator::CannotWrite(cannot_write)];
         let unreachable = reach.borrow().as_ref().map(|it| it.unreachable.iter().map(|peer| peer.node).collect());
         results.extend(unreachable.map(FromValidator::Unreachable));
 

@@ -73,6 +73,8 @@ pub enum FromValidator {
     DiskLow(bool),
     /// Whether the validator's file of records was deleted or replaced.
     FileGone(bool),
+    /// Whether the validator cannot write its records, and so signs none.
+    CannotWrite(bool),
     /// The other validators that it cannot reach.
     Unreachable(BTreeSet<NodeId>),
 }
@@ -196,6 +198,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
         }
         FromValidator::DiskLow(is_low) => What::Alive(Alive { disk_low: Some(*is_low), ..Alive::default() }),
         FromValidator::FileGone(is_gone) => What::Alive(Alive { file_gone: Some(*is_gone), ..Alive::default() }),
+        FromValidator::CannotWrite(cannot) => What::Alive(Alive { cannot_write: Some(*cannot), ..Alive::default() }),
         FromValidator::Unreachable(nodes) => {
             let validators = nodes.iter().map(|node| node.0.to_vec()).collect();
             What::Alive(Alive { unreachable: Some(Unreachable { validators }), ..Alive::default() })
@@ -243,6 +246,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
         What::Alive(Alive { earlier_directory: Some(envelope), .. }) => FromValidator::EarlierDirectory(envelope),
         What::Alive(Alive { disk_low: Some(is_low), .. }) => FromValidator::DiskLow(is_low),
         What::Alive(Alive { file_gone: Some(is_gone), .. }) => FromValidator::FileGone(is_gone),
+        What::Alive(Alive { cannot_write: Some(cannot), .. }) => FromValidator::CannotWrite(cannot),
         What::Alive(Alive { unreachable: Some(unreachable), .. }) => {
             if unreachable.validators.len() > VALIDATORS {
                 return Err(Malformed("too many unreachable validators"));

@@ -175,6 +175,17 @@ pub const DELETED_RECORDS: Cause = Cause {
     cure: |lab| lab.restart(Fourth, &[]),
 };
 
+/// Without its segments, the next write fails, and the validator tries to reopen its records.
+pub const EMPTIED_VALIDATOR: Cause = Cause {
+    inject: |lab| {
+        lab.change_data(Fourth, "rm -r records*");
+        submit_large(lab, 1);
+    },
+    alert: ("validator_file_gone", "so it signs no records"),
+    also: &["validators_missing", "statement_unchecked", "records_few_copies"],
+    ..DELETED_RECORDS
+};
+
 /// The others go on without it, and it returns with its own data.
 pub const MOVED_STATE: Cause = Cause {
     inject: |lab| {
@@ -237,10 +248,10 @@ pub const FULL_VALIDATORS: Cause = Cause {
         submit_large(lab, 10);
     },
     records: "stuck",
-    machine: None,
-    alert: ("batch_stuck", "enough signatures"),
-    also: &["validator_disk_low", "statement_unchecked", "records_few_copies"],
-    clue: Some((Witness, "not sealed")),
+    machine: Some(Third),
+    alert: ("validators_missing", "2 can sign, 3 are needed: no record is signed"),
+    also: &["batch_stuck", "validator_disk_low", "statement_unchecked", "records_few_copies"],
+    clue: Some((Third, "no records are stored")),
     cure: |lab| [Third, Fourth].into_iter().for_each(|role| lab.free_disk(role)),
 };
 

@@ -141,6 +141,7 @@ fn fuzz_messages_of_validators() {
         FromValidator::Holdings(holdings),
         FromValidator::DiskLow(true),
         FromValidator::FileGone(true),
+        FromValidator::CannotWrite(true),
         FromValidator::Unreachable([kernel::NodeId([7; 32])].into()),
         FromValidator::EarlierDirectory(b"{}".to_vec()),
         FromValidator::PolicyReadiness { policy, error: Some("too large".into()) },

@@ -18,7 +18,7 @@ use kernel::records::validators::{Evidence, SignedAttestation, Validator};
 use kernel::{Command, NodeId, Operation, Reply};
 use rest::input::{JsonBody as Body, QueryParams, ReadQuery, parse_id};
 use serde::Deserialize;
-use supernode::records::hub::CollectorFailure;
+use supernode::records::hub::{CollectorFailure, SelfChecks};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::App;
@@ -34,11 +34,10 @@ pub async fn validators(
     QueryParams(query): QueryParams<ReadQuery>,
 ) -> Result<Tagged<ValidatorsView>, Problem> {
     let hub = &app.part.hub;
-    let at_this_super = hub.streams();
+    let at_this_super = hub.self_checks();
     let leads = app.part.group.leadership().borrow().leader == Some(app.part.node);
     let other_leader = hub.bulletins().of_other_leader();
-    let at_leader =
-        if leads { Some(at_this_super.clone()) } else { other_leader.map(|leader| leader.validators.clone()) };
+    let at_leader = if leads { Some(hub.streams()) } else { other_leader.map(|leader| leader.validators.clone()) };
     let stuck = hub.stuck();
     let unsealed = hub.unsealed();
     let count_copies = hub.copy_counter();
@@ -75,7 +74,7 @@ pub async fn validators(
 fn validator_view(
     validator: &Validator,
     copies: &Copies,
-    at_this_super: &BTreeSet<NodeId>,
+    at_this_super: &BTreeMap<NodeId, SelfChecks>,
     at_leader: Option<&BTreeSet<NodeId>>,
 ) -> ValidatorView {
     let counts = copies.counts_of(&validator.node);
@@ -83,8 +82,9 @@ fn validator_view(
         node: validator.node.into(),
         name: api::view::non_empty(&validator.name),
         address: validator.address.clone(),
-        connected: at_this_super.contains(&validator.node),
+        connected: at_this_super.contains_key(&validator.node),
         connected_to_leader: at_leader.map(|streams| streams.contains(&validator.node)),
+        cannot_write: at_this_super.get(&validator.node).is_some_and(|checks| checks.cannot_write),
         records_stored: counts.map(|counts| counts.stored),
         records_missing: counts.map(|counts| counts.missing),
     }

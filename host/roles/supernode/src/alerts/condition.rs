@@ -62,8 +62,8 @@ pub struct Health {
     pub self_checks: Vec<(Validator, Option<SelfChecks>)>,
     /// Those whose last message is so recent that they may only be restarting.
     pub recent_validators: BTreeSet<NodeId>,
-    /// The number of validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
-    pub leaders_validators: Option<usize>,
+    /// The validators that are connected to the leader; `None` if this super leads, or has no fresh word of it.
+    pub leaders_validators: Option<BTreeSet<NodeId>>,
     /// Whether this super votes, and any super has a quorum of validators.
     pub has_other_super_quorum: bool,
     /// Number of signatures that seal a batch.
@@ -140,6 +140,21 @@ impl Health {
     /// The number of validators that are connected to this super.
     pub fn connected_validators(&self) -> usize {
         self.validators.iter().filter(|(_, is_connected)| *is_connected).count()
+    }
+
+    /// The validators that are connected, but cannot write their records.
+    pub(super) fn unwritable_validators(&self) -> impl Iterator<Item = &Validator> {
+        let all = self.self_checks.iter();
+        all.filter(|(_, checks)| checks.as_ref().is_some_and(|it| it.cannot_write)).map(|(validator, _)| validator)
+    }
+
+    /// The number of validators that can sign: they are connected to the leader, and can write their records.
+    pub fn signing_validators(&self) -> usize {
+        let unwritable = self.unwritable_validators();
+        match &self.leaders_validators {
+            Some(connected) => connected.len() - unwritable.filter(|it| connected.contains(&it.node)).count(),
+            None => self.connected_validators() - unwritable.count(),
+        }
     }
 
     pub fn lost_majority(&self) -> Option<LostMajority> {
@@ -255,7 +270,7 @@ pub(super) mod tests {
 
         let mut health = healthy();
         health.validators[0].1 = false;
-        assert!(health.alerts()[0].summary.ends_with("3 are connected, 3 are needed: records are still signed"));
+        assert!(health.alerts()[0].summary.ends_with("3 can sign, 3 are needed: records are still signed"));
         assert_eq!(health.alerts()[0].labels, [("quorum", "at_risk".to_owned())]);
         health.validators[1].1 = false;
         assert_eq!(health.alerts()[0].labels, [("quorum", "lost".to_owned())]);

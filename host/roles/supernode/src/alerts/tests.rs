@@ -382,6 +382,7 @@ impl Scene {
             let self_checks = SelfChecks {
                 connected_for,
                 is_file_gone: has_reported.then_some(has(AlertCode::ValidatorFileGone)),
+                cannot_write: false,
                 unreachable: has_reported.then(|| unreachable.into_iter().collect()),
             };
             self.process.connected.insert(node, self_checks);

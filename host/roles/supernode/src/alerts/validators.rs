@@ -66,9 +66,12 @@ impl Health {
 }
 
 pub(super) struct MissingValidators<'a> {
+    /// Those without a connection.
     pub names: Vec<&'a str>,
     pub cause: Absence<'a>,
-    pub connected: usize,
+    /// Those that are connected, but cannot write their records.
+    pub unwritable: Vec<String>,
+    pub signing: usize,
     pub quorum: usize,
     pub has_stuck_batch: bool,
 }
@@ -86,7 +89,9 @@ pub(super) fn missing(health: &Health) -> Answer<MissingValidators<'_>> {
     let twins = &health.twin_validators;
     let missing = health.validators.iter().filter(|(name, is_connected)| !is_connected || twins.contains(name));
     let names: Vec<&str> = missing.map(|(name, _)| name.as_str()).collect();
-    if names.is_empty() {
+    let unwritable = health.unwritable_validators().map(Validator::display_name);
+    let unwritable: Vec<String> = unwritable.filter(|name| !twins.contains(name)).collect();
+    if names.is_empty() && unwritable.is_empty() {
         return Answer::Absent;
     }
     // Validators connect to all supers, but only the leader needs them.
@@ -100,9 +105,10 @@ pub(super) fn missing(health: &Health) -> Answer<MissingValidators<'_>> {
         None => Absence::TooOld(&health.old_validators),
     };
     Answer::Present(MissingValidators {
-        connected: health.validators.len() - names.len(),
+        signing: health.validators.len() - names.len() - unwritable.len(),
         names,
         cause,
+        unwritable,
         quorum: health.quorum,
         has_stuck_batch: !health.stuck_batches.is_empty(),
     })
@@ -166,14 +172,18 @@ fn awaits_report(health: &Health) -> bool {
 }
 
 /// The file of records of this validator was deleted or replaced.
-pub(super) struct GoneRecords<'a>(pub &'a Validator);
+pub(super) struct GoneRecords<'a> {
+    pub validator: &'a Validator,
+    /// Writes to the open files succeed until one needs a file that is not open.
+    pub cannot_write: bool,
+}
 
 pub(super) fn file_gone(health: &Health) -> Answers<GoneRecords<'_>> {
     let mut all = Answers::default();
     for (validator, checks) in &health.self_checks {
         let answer = match checks {
-            Some(SelfChecks { is_file_gone: Some(is_gone), .. }) => {
-                Answer::of(is_gone.then_some(GoneRecords(validator)))
+            Some(SelfChecks { is_file_gone: Some(is_gone), cannot_write, .. }) => {
+                Answer::of(is_gone.then_some(GoneRecords { validator, cannot_write: *cannot_write }))
             }
             Some(SelfChecks { connected_for, .. }) => Answer::absent_if(*connected_for >= CHECKED_WITHIN),
             None => Answer::Unknown,
@@ -206,7 +216,7 @@ pub(super) fn batch_stuck(health: &Health, attention: &Attention) -> Answer<Stuc
     };
 
     // Without a quorum, the missing validators are the problem.
-    if !health.leads || health.connected_validators() < health.quorum {
+    if !health.leads || health.signing_validators() < health.quorum {
         return Answer::Unknown;
     }
     Answer::Present(StuckBatch { oldest, has_lost_history: health.has_lost_history })
@@ -250,6 +260,7 @@ mod tests {
         let checks = stream.map(|(seconds, peers)| SelfChecks {
             connected_for: Duration::from_secs(seconds),
             is_file_gone: Some(false),
+            cannot_write: false,
             unreachable: Some(peers.iter().map(|peer| NodeId([*peer; 32])).collect()),
         });
         (row, checks)
@@ -307,6 +318,36 @@ mod tests {
 
         assert_eq!(health.alerts(), []);
         assert_eq!(unreachable(&health).unknown().count() + file_gone(&health).unknown().count(), 0);
+    }
+
+    #[test]
+    fn a_validator_that_cannot_write_does_not_count_for_the_quorum() {
+        let health = |is_third_connected: bool| {
+            let mut self_checks: Vec<_> = (1..=4).map(|number| validator(number, Some((60, &[])))).collect();
+            self_checks[2].1.take_if(|_| !is_third_connected);
+            self_checks[3].1 =
+                Some(SelfChecks { is_file_gone: Some(true), cannot_write: true, ..SelfChecks::default() });
+            let validators = self_checks.iter().map(|(row, checks)| (row.display_name(), checks.is_some())).collect();
+            Health { validators, self_checks, quorum: 3, leads: true, ..Health::default() }
+        };
+        let summary = |health: Health, code: AlertCode| {
+            health.alerts().into_iter().find(|alert| AlertCode::parse(&alert.code) == Some(code)).unwrap().summary
+        };
+
+        assert_eq!(
+            summary(health(true), AlertCode::ValidatorsMissing),
+            "validators that cannot write their records: v4; 3 can sign, 3 are needed: records are still signed"
+        );
+        assert_eq!(
+            summary(health(false), AlertCode::ValidatorsMissing),
+            "validators without a connection: v3; validators that cannot write their records: v4; 2 can sign, 3 are \
+             needed: no record is signed"
+        );
+        assert!(summary(health(true), AlertCode::ValidatorFileGone).ends_with("so it signs no records"));
+
+        assert_eq!(health(false).signing_validators(), 2);
+        let leaders_validators = Some([1, 2, 3, 4].map(|number| NodeId([number; 32])).into());
+        assert_eq!(Health { leaders_validators, leads: false, ..health(false) }.signing_validators(), 3);
     }
 
     #[test]

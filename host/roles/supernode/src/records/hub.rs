@@ -300,6 +300,7 @@ impl Hub {
             FromValidator::EarlierDirectory(envelope) => self.receive_directory(node, &envelope),
             FromValidator::DiskLow(is_low) => self.set_disk_low(node, is_low),
             FromValidator::FileGone(is_gone) => self.update_self_checks(node, |it| it.is_file_gone = Some(is_gone)),
+            FromValidator::CannotWrite(cannot) => self.update_self_checks(node, |it| it.cannot_write = cannot),
             FromValidator::Unreachable(peers) => self.update_self_checks(node, |it| it.unreachable = Some(peers)),
             FromValidator::Alive => {
                 let out = self.attached().get(&node).map(|stream| stream.out.clone());

@@ -17,9 +17,9 @@ use crate::records::hub::stuck_hint;
 
 impl Wording for MissingValidators<'_> {
     fn alert(&self) -> Alert {
-        let Self { names, cause, connected, quorum, has_stuck_batch } = self;
+        let Self { names, cause, unwritable, signing, quorum, has_stuck_batch } = self;
         let with_quorum = if *has_stuck_batch { "but records wait" } else { "records are still signed" };
-        let (degree, level, effect) = match connected.cmp(quorum) {
+        let (degree, level, effect) = match signing.cmp(quorum) {
             Ordering::Less => (2, "lost", "no record is signed"),
             Ordering::Equal => (1, "at_risk", with_quorum),
             Ordering::Greater => (0, "safe", with_quorum),
@@ -48,10 +48,21 @@ impl Wording for MissingValidators<'_> {
             }
         };
 
-        let summary = format!(
-            "validators without a connection: {}{cause}; {connected} are connected, {quorum} are needed: {effect}",
-            names.join(", ")
-        );
+        let absent = format!("validators without a connection: {}{cause}", names.join(", "));
+        let failing = format!("validators that cannot write their records: {}", unwritable.join(", "));
+        let repair = hint![
+            Action::from(Doctor).on(Machine::Validator),
+            " on a validator that cannot write shows why: free space on a full disk, and restart one whose files are gone"
+        ];
+        let (who, hint) = match (names.is_empty(), unwritable.is_empty()) {
+            (_, true) => (absent, hint),
+            (true, false) => (failing, repair),
+            (false, false) => {
+                (format!("{absent}; {failing}"), hint![repair, ". For those without a connection: ", hint])
+            }
+        };
+
+        let summary = format!("{who}; {signing} can sign, {quorum} are needed: {effect}");
         AlertCode::ValidatorsMissing.alert(summary, hint).graded(degree, "quorum", level)
     }
 }
@@ -84,8 +95,10 @@ impl Wording for UnreachableValidator<'_> {
 
 impl Wording for GoneRecords<'_> {
     fn alert(&self) -> Alert {
-        let name = self.0.display_name();
-        let summary = format!("the file of records of the validator {name} was deleted or replaced while it runs");
+        let name = self.validator.display_name();
+        let effect = if self.cannot_write { ", so it signs no records" } else { "" };
+        let summary =
+            format!("the file of records of the validator {name} was deleted or replaced while it runs{effect}");
         let hint = hint![
             "if the file was only moved, put it back. Otherwise restart that validator, which then copies the records from \
              the others; ",

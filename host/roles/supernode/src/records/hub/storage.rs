@@ -26,6 +26,8 @@ pub struct SelfChecks {
     /// The age of the stream.
     pub connected_for: Duration,
     pub is_file_gone: Option<bool>,
+    /// Whether it has reported that its store rejects writes. It stores each batch before it signs, so it signs none.
+    pub cannot_write: bool,
     /// The other validators that it cannot reach.
     pub unreachable: Option<BTreeSet<NodeId>>,
 }
@@ -82,7 +84,7 @@ impl Hub {
     }
 
     /// The self-checks of the validators that are connected.
-    pub(crate) fn self_checks(&self) -> BTreeMap<NodeId, SelfChecks> {
+    pub fn self_checks(&self) -> BTreeMap<NodeId, SelfChecks> {
         let streams = self.streams();
         let current = |(node, storage): (&NodeId, &ValidatorStorage)| {
             (*node, SelfChecks { connected_for: storage.disk.connected_for(), ..storage.self_checks.clone() })
