@@ -151,6 +151,17 @@ fn the_only_links_of_a_text_lead_to_the_console() {
 }
 
 #[test]
+fn a_key_of_the_config_stays_unless_it_could_become_a_link() {
+    let text = |text: &str| message(text, 1).text(MAIL_BYTES);
+    for own in ["run `pingward cluster set round.require_declared_port false`", "lower its records.keep_bytes."] {
+        assert!(text(own).contains(own), "{}", text(own));
+    }
+    for link in ["node.name", "records.keep_bytes.test", "other.test/records.keep_bytes", "https://checks.mode"] {
+        assert!(!text(link).contains('.'), "{}", text(link));
+    }
+}
+
+#[test]
 fn bans_that_differ_only_in_their_ends_share_a_line() {
     let bans = [(1, 4_000), (2, 12_000), (3, 8_000)].map(|(number, until_ms)| {
         about(number, |subject| subject.standing(Standing::Banned, None, Some(until_ms), None))

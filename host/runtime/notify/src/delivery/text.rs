@@ -27,6 +27,8 @@ const LINE_BYTES: usize = 900;
 const MORE_BYTES: usize = 20;
 /// It also keeps a name that begins with `-` from becoming an option in the user's script.
 const PREFIX: &str = "pingward: ";
+/// These keys of the config end in a top-level domain, so a chat would link them to a stranger's host.
+const KEYS_LIKE_HOSTS: [&str; 5] = ["cluster.id", "listen.rest", "node.name", "node.storage", "service.name"];
 
 /// The paragraphs of one message.
 pub struct Paragraphs<'a>(Vec<Paragraph<'a>>);
@@ -187,7 +189,7 @@ impl<'a> Paragraph<'a> {
     fn advice(&self) -> Option<String> {
         let advice = &self.first.summary.as_ref()?.advice;
         let is_common = self.all.iter().filter_map(|one| one.summary.as_ref()).all(|other| other.advice == *advice);
-        (is_common && !advice.is_empty()).then(|| plain::for_chat(advice))
+        (is_common && !advice.is_empty()).then(|| for_chat(advice))
     }
 
     /// The nodes by cause, the most frequent cause first.
@@ -247,7 +249,7 @@ impl NamesOfCause {
             return "\n- ".into();
         }
 
-        let text = plain::shortened(&plain::for_chat(&self.text), CAUSE_BYTES);
+        let text = plain::shortened(&for_chat(&self.text), CAUSE_BYTES);
         let text = match (self.is_example, self.until_ms.map(format_utc)) {
             (false, _) => text,
             (true, None) => format!("{text}, or similar"),
@@ -293,10 +295,26 @@ fn name(notification: &Notification, is_unique: bool) -> String {
 fn sentence(notification: &Notification, max_bytes: usize) -> String {
     // The link stays clickable. It is built from a checked URL and a key, so it needs no filter.
     let link = notification.link.as_ref().map(|link| format!(" {link}")).unwrap_or_default();
-    let mut text = plain::for_chat(&notification.text);
+    let mut text = for_chat(&notification.text);
     let text_bytes = max_bytes.saturating_sub(PREFIX.len() + link.len());
     if text.len() > text_bytes {
         text = plain::shortened(&text, text_bytes.saturating_sub('…'.len_utf8()));
     }
     format!("{PREFIX}{text}{link}")
+}
+
+/// [`plain::for_chat`] for a sentence. The keys of the config stay as they are, so that its commands can be pasted.
+fn for_chat(text: &str) -> String {
+    let mut safe = String::new();
+    for word in plain::line(text).split_inclusive(' ') {
+        let start = word.trim_start_matches(['`', '(']);
+        let inner = start.trim_end_matches([' ', '`', ')', ',', '.', ':', ';']);
+        let is_key = config::schema::schema().iter().any(|key| key.name == inner);
+        if is_key && !KEYS_LIKE_HOSTS.contains(&inner) {
+            safe += word;
+        } else {
+            safe += &plain::for_chat(word);
+        }
+    }
+    safe
 }
