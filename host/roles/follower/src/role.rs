@@ -141,6 +141,8 @@ pub struct FollowerView {
     pub policies: Option<KnownPolicies>,
     /// The last refusal; `None` after the next welcome.
     pub refused: Option<RejectionInfo>,
+    /// The last refusal that waiting does not end, which explains a later ban; `None` after the next welcome.
+    pub obstacle: Option<messages::Explanation>,
     /// The last other failure, as a sentence; `None` after the next welcome.
     pub failed: Option<String>,
     /// Whether the last attempt that ended found a super that accepts connections, but does not answer in time.
@@ -197,10 +199,18 @@ impl FollowerView {
     pub fn state(&self) -> StateView {
         let refusal = self.refused.as_ref().map(|refused| format!("is refused: {}", refused.explanation.what));
         if let Some(state) = self.refused_as() {
-            if self.asked_state.state == Some(state) {
-                return self.asked_state.clone();
+            let mut view = if self.asked_state.state == Some(state) {
+                self.asked_state.clone()
+            } else {
+                StateView { state: Some(state), state_cause: refusal, ..StateView::default() }
+            };
+
+            // The supers' state only has the missed rounds, and the ban now hides the refusal that caused them.
+            if let Some(obstacle) = self.obstacle.as_ref().filter(|_| state == NodeState::Banned) {
+                view.state_cause = Some(format!("was refused before its ban: {}", obstacle.what));
+                view.state_cure = Some(format!("Correct that before the ban ends: {}.", obstacle.remedy));
             }
-            return StateView { state: Some(state), state_cause: refusal, ..StateView::default() };
+            return view;
         }
 
         if !self.is_attached() {

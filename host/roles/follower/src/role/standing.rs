@@ -29,6 +29,13 @@ impl FollowerView {
             self.outdated_round = self.status.as_ref().map(|report| report.status.round);
         }
 
+        if !matches!(
+            refused.refusal,
+            HelloRejection::Banned { .. } | HelloRejection::Busy { .. } | HelloRejection::SlowDown { .. }
+        ) {
+            self.obstacle = Some(refused.explanation.clone());
+        }
+
         self.refused = Some(refused);
         self.failed = None;
     }
@@ -63,7 +70,7 @@ impl FollowerView {
 
 #[cfg(test)]
 mod tests {
-    use api::view::IncidentView;
+    use api::view::{IncidentView, NodeState};
     use kernel::round::Presence;
     use kernel::{MemberStatus, NodeId, Points, RoundId};
 
@@ -110,6 +117,24 @@ mod tests {
 
         view.status = Some(report(12, Standing::Good));
         assert_eq!(standing(&view), Some(Standing::Good));
+    }
+
+    #[test]
+    fn a_ban_does_not_hide_the_refusal_that_caused_it() {
+        let ban = HelloRejection::Banned { until: RoundId(70), until_ms: 1, reason: String::new() };
+        let mut view = FollowerView::default();
+        view.asked_state.state = Some(NodeState::Banned);
+        view.asked_state.state_cause = Some("was not connected".into());
+        refuse(&mut view, ban.clone());
+        assert_eq!(view.state(), view.asked_state);
+
+        for refusal in [HelloRejection::PortTaken, ban.clone(), HelloRejection::Busy { retry_ms: 1 }, ban] {
+            refuse(&mut view, refusal);
+        }
+        let (state, expected) = (view.state(), explain_rejection(&HelloRejection::PortTaken));
+        assert_eq!(state.state, Some(NodeState::Banned));
+        assert!(state.state_cause.unwrap().ends_with(&expected.what));
+        assert!(state.state_cure.unwrap().contains(&expected.remedy.to_string()));
     }
 
     #[test]

@@ -247,6 +247,7 @@ impl SuperStream<'_> {
             view.reconnect_spread_ms = welcome.reconnect_spread_ms;
             view.reading_names = Some(welcome.reading_names);
             view.refused = None;
+            view.obstacle = None;
             view.failed = None;
             view.clock_off_ms = shared.update_absence(|absence| absence.clock_off_ms());
         });
