@@ -82,7 +82,7 @@ enum Phase {
         due: u64,
     },
     Down,
-    /// The node serves, but not yet for its `proof_ms`, or it has just missed a round.
+    /// The node serves, but not yet for its `proof_ms`, or it has not served in the last round.
     Proving {
         since_ms: u64,
     },
@@ -279,9 +279,11 @@ impl ReportedOutages {
         // The clock may have been set back.
         let since_ms = since_ms.min(time_ms);
 
+        // A follower that runs again has no outage in its reading. After its ban, it has yet to serve a round.
+        let is_missing = reading.outage.is_some() || matches!(reading.state, Some(NodeState::Down | NodeState::Absent));
         let phase = if reading.is_confirmed {
             Phase::Down
-        } else if reading.outage.is_some() || time_ms - since_ms < tracked.proof_ms {
+        } else if is_missing || time_ms - since_ms < tracked.proof_ms {
             Phase::Proving { since_ms }
         } else if let Phase::Returning { .. } = tracked.phase {
             tracked.phase

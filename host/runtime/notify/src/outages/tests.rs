@@ -9,7 +9,8 @@ fn key(number: usize) -> NodeId {
     (1..=u8::MAX).filter_map(|byte| NodeId::checked([byte; 32]).ok()).nth(number).unwrap()
 }
 
-/// A node after these rounds: `.` served, `x` failed, `m` maintenance, `s` served while suspended, `d` dropped.
+/// A node after these rounds: `.` served, `x` failed, `m` maintenance, `s` served while suspended, `d` dropped,
+/// `r` runs again after a ban, and waits for its first round.
 fn reading(node: NodeId, rounds: &str, interval_ms: u64) -> Reading {
     let served = rounds.trim_end_matches(['x', 'm']).len() as u64;
     let failed = rounds.len() as u64 - served;
@@ -33,7 +34,7 @@ fn reading(node: NodeId, rounds: &str, interval_ms: u64) -> Reading {
     detail.node.list = Some(ListMembership { name: "mirrors".into(), id: "a".into(), dropped: false });
     detail.node.state.state_since_ms = Some(rounds.trim_end_matches('.').len() as u64 * interval_ms);
     detail.node.state.state = Some(match rounds.chars().next_back() {
-        Some('x') => NodeState::Down,
+        Some('x' | 'r') => NodeState::Down,
         Some('m') => NodeState::Maintenance,
         Some('s') => NodeState::Suspended,
         Some('d') => NodeState::Dropped,
@@ -74,6 +75,13 @@ fn an_outage_and_its_end_are_reported_once() {
     let down = format!("is down: it failed its check: answered 404. The outage began at 1970-01-01 00:00:01Z. {cure}");
     assert_eq!(texts(".xxxxxx....."), [down.as_str(), "is back after 6 s (state: up)"]);
     assert_eq!(sent(&[".xx...."], 1_000), [(4, Down), (5, Up)]);
+}
+
+#[test]
+fn a_node_whose_ban_was_lifted_is_back_only_when_it_serves() {
+    assert_eq!(sent(&[".xxxrrr"], 1_000), [(4, Down)]);
+    let texts = texts(".xxxrrr...");
+    assert!(texts.len() == 2 && texts[1].ends_with("(state: up)"), "{texts:?}");
 }
 
 #[test]
