@@ -57,6 +57,20 @@ fn policies_run_under_a_limit_on_the_address_space() {
     assert_eq!((ban["active"]["name"].as_str(), ban["faults_total"].as_u64()), (Some("cosmos-window-c"), Some(0)));
 }
 
+#[test]
+fn a_node_with_too_few_open_files_names_the_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let site = Site::of_super(folder.path(), "super-1", 500, "");
+    for node in [&Site::of_follower(folder.path(), "home", &site), &site] {
+        let mut limited = std::process::Command::new("sh");
+        limited.args(["-c", "ulimit -n 32 && exec \"$0\" run"]).arg(program());
+        let output = limited.current_dir(&node.folder).output().unwrap();
+        let text = String::from_utf8(output.stderr).unwrap();
+        assert!(!output.status.success(), "{text}");
+        assert!(text.contains("a limit of 32 open files") && text.contains("LimitNOFILE="), "{text}");
+    }
+}
+
 /// `cargo test` has the same cases with fewer followers and fewer kinds of fault.
 mod long {
     use super::*;

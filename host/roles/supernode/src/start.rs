@@ -63,7 +63,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
     let context = base.context(events.clone(), create_api(Arc::clone(&part)));
     watch_cluster(&base, &context, &part, warnings);
 
-    let capacity = capacity::determine(base.config.max_followers, base.descriptors)?;
+    let capacity = capacity::determine(base.config.max_followers, base.descriptors);
     let gate = Gate::new(capacity.limits, base.metrics.connections_refused.clone());
     // The gRPC server starts before anything waits for the group: the group makes no progress until the other supers
     // can reach this one.

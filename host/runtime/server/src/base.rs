@@ -13,7 +13,7 @@ use local::tasks::{Tasks, infallible, run_until};
 use net::connect::limit_segments;
 use net::keys::NodeKey;
 use net::listen::Limits;
-use net::listen::capacity::{peer_descriptors, rest_descriptors, rest_limits};
+use net::listen::capacity::{peer_descriptors, raise_hint, rest_descriptors, rest_limits};
 use net::listen::certificate::ServedCertificate;
 use net::listen::hosts::ServedHosts;
 use net::listen::http::serve_https;
@@ -38,6 +38,8 @@ use crate::start_check::check_role;
 /// Connections that may wait to be accepted, unless the system allows fewer. After a restart, thousands of followers
 /// connect to a super each second. One that finds the queue full waits for a second.
 const BACKLOG: u32 = 4_096;
+/// With fewer open files, a node's own files leave none for its peers and the clients of its API.
+const MIN_DESCRIPTORS: u64 = 64;
 
 /// Options for starting a node of any role, besides its config.
 #[derive(Clone, Default)]
@@ -91,6 +93,13 @@ impl Base {
             tracing::warn!(note, "config warning");
         }
 
+        let descriptors = net::listen::raise_descriptor_limit();
+        anyhow::ensure!(
+            descriptors >= MIN_DESCRIPTORS,
+            "a node cannot run with a limit of {descriptors} open files; {}",
+            raise_hint(if config.role == Role::Super { config.max_followers } else { 0 })
+        );
+
         // The library gathers entropy for tens of milliseconds at its first use. That must not delay a handshake.
         net::tls::provider()
             .secure_random
@@ -141,7 +150,7 @@ impl Base {
             started,
             has_folder,
             options,
-            descriptors: net::listen::raise_descriptor_limit(),
+            descriptors,
             access,
         };
         Ok((base, rest))

@@ -16,8 +16,8 @@ pub enum StoreError {
         /// The file.
         path: PathBuf,
     },
-    /// The file cannot be opened or created. Check its directory and permissions.
-    #[error("{} cannot be opened: check that the directory exists and that this user may write to it", path.display())]
+    /// The file cannot be opened or created.
+    #[error("{} cannot be opened: {}", path.display(), remedy_for_open(source))]
     CannotOpen {
         /// The file.
         path: PathBuf,
@@ -95,6 +95,16 @@ impl StoreError {
     /// The error for a row that does not contain the data that was written.
     pub(crate) fn damaged(table: &'static str, key: impl std::fmt::Display, what: impl std::fmt::Display) -> Self {
         Self::Damaged { table, key: key.to_string(), what: what.to_string() }
+    }
+}
+
+fn remedy_for_open(error: &std::io::Error) -> &'static str {
+    // The same on Linux and macOS.
+    const EMFILE: i32 = 24;
+    if error.raw_os_error() == Some(EMFILE) {
+        "the limit of open files is reached; raise it (LimitNOFILE= in a systemd unit, or `ulimit -Hn`)"
+    } else {
+        "check that the directory exists and that this user may write to it"
     }
 }
 

@@ -30,6 +30,11 @@ pub const fn descriptors_for(followers: u64) -> u64 {
     followers.saturating_add(OWN_DESCRIPTORS + (OTHER_CONNECTIONS + HttpLimits::REST.connections) as u64)
 }
 
+/// How to get the open files for this many followers.
+pub fn raise_hint(followers: u64) -> String {
+    format!("raise it to {} (LimitNOFILE= in a systemd unit, or `ulimit -Hn`)", descriptors_for(followers))
+}
+
 /// The part of the open files that is reserved for clients of the API.
 pub fn rest_descriptors(descriptors: u64) -> usize {
     HttpLimits::REST.connections.min(usize::try_from(descriptors / 8).unwrap_or(usize::MAX))

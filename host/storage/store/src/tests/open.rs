@@ -47,6 +47,12 @@ fn a_missing_directory_is_an_error() {
 }
 
 #[test]
+fn too_many_open_files_are_not_blamed_on_the_directory() {
+    let error = StoreError::CannotOpen { path: "records.redb".into(), source: std::io::Error::from_raw_os_error(24) };
+    assert!(error.to_string().contains("LimitNOFILE="), "{error}");
+}
+
+#[test]
 fn a_file_of_another_program_is_not_changed() {
     let directory = directory();
     let path = directory.path().join("state.redb");
