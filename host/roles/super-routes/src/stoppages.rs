@@ -131,7 +131,8 @@ pub(crate) fn stoppages(state: &State, health: &Health) -> Vec<Stoppage> {
 
     // A single super never tolerates a failure. The operator chose that, so it is no stoppage.
     let (voters, answering) = health.voters();
-    if voters > 1 && tolerated_failures(voters, answering) == 0 {
+    let working = answering.map(|answering| answering.saturating_sub(health.idle_voters()));
+    if voters > 1 && tolerated_failures(voters, working) == 0 {
         all.push(Stoppage::Failover);
     }
     all

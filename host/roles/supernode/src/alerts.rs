@@ -311,8 +311,10 @@ impl Alerts {
         let health = self.group.read(|state| {
             let settled_ago = self.settled_ago(state.meta.settled);
             let large_outages = self.large_outages(state);
-            let idle_supers =
-                self.lock().idle_supers.update(state, |node| fresh.get(node).is_some_and(|it| it.can_lead));
+            // A faulty link can pass heartbeats, but no bulletins. So only a bulletin excuses a super that answers.
+            let idle_supers = self.lock().idle_supers.update(state, |node| {
+                fresh.get(node).map_or_else(|| *node != self.node && !is_silent(node), |it| it.can_lead)
+            });
             let validators = ValidatorReadings {
                 connected,
                 too_old,

@@ -64,7 +64,10 @@ pub enum DialError {
         source: io::Error,
     },
     /// The connection was accepted, but the TLS handshake timed out.
-    #[error("{address} accepts connections, but does not answer in time; it may be overloaded or paused")]
+    #[error(
+        "{address} accepts connections, but does not answer in time; it may be overloaded or paused, or the network \
+         loses large packets (check the MTU)"
+    )]
     Stalled {
         /// The super's `host:port`.
         address: String,

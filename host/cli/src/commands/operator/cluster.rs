@@ -123,8 +123,9 @@ fn members_text(answer: &view::Members) -> String {
             ));
         } else if member.in_rounds == Some(false) && member.reachable != Some(false) {
             text.push_str(&format!(
-                "\n{} takes no part in rounds. It may be compiling its policies, so wait before you stop another super. \
-                 If that lasts, `pingward doctor` there shows whether it reaches the leader\n",
+                "\n{} takes no part in rounds. It may be compiling its policies, be overloaded, or have a network that \
+                 loses packets, so wait before you stop another super. If that lasts, `pingward doctor` there shows \
+                 whether it reaches the leader\n",
                 field(&member.name)
             ));
         }

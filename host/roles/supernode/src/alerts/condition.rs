@@ -137,6 +137,12 @@ impl Health {
         (voters().count(), known.map(|known| known.into_iter().filter(|answers| *answers).count()))
     }
 
+    /// The number of voters that answer, but have long taken no part in rounds.
+    pub fn idle_voters(&self) -> usize {
+        let answering = self.members.iter().filter(|member| member.voter && member.reachable == Some(true));
+        answering.filter(|member| self.idle_supers.get(&member.key) == Some(&true)).count()
+    }
+
     /// The number of validators that are connected to this super.
     pub fn connected_validators(&self) -> usize {
         self.validators.iter().filter(|(_, is_connected)| *is_connected).count()
@@ -302,6 +308,16 @@ pub(super) mod tests {
         for (voter, lag) in [(true, MAX_LAG), (true, u64::MAX), (false, MAX_LAG + 1)] {
             assert_eq!(codes_with(voter, true, lag), [""; 0], "{voter} {lag}");
         }
+    }
+
+    #[test]
+    fn a_voter_is_idle_only_if_it_answers_and_has_long_missed_rounds() {
+        let idle_voters = |reachable, has_lasted| {
+            let mut health = Health { idle_supers: [(NodeId([3; 32]), has_lasted)].into(), ..healthy() };
+            health.members[2].reachable = Some(reachable);
+            health.idle_voters()
+        };
+        assert_eq!([idle_voters(true, true), idle_voters(true, false), idle_voters(false, true)], [1, 0, 0]);
     }
 
     #[test]

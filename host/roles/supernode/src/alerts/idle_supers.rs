@@ -14,7 +14,7 @@ const TIME: Duration = Duration::from_secs(20);
 pub(super) struct IdleSupers(BTreeMap<NodeId, (RoundId, Instant)>);
 
 impl IdleSupers {
-    /// Returns each such super, and whether that has lasted. `is_ready` tells whether a super has compiled its policies.
+    /// Returns each such super, and whether that has lasted. `is_ready` is false for one that compiles or is down.
     pub(super) fn update(&mut self, state: &State, is_ready: impl Fn(&NodeId) -> bool) -> BTreeMap<NodeId, bool> {
         let idle = state.meta.seats.iter().filter(|row| !row.reported && is_ready(&row.holder.node));
         let now = (state.meta.settled, Instant::now());

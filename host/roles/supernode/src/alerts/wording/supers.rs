@@ -75,7 +75,10 @@ impl Wording for LateSuper<'_> {
             ),
             Delay::SkipsRounds => (
                 "answers, but takes no part in rounds".to_owned(),
-                hint![doctor_on(member), " on it shows whether it reaches the leader. Also check its log and its load"],
+                hint![
+                    doctor_on(member),
+                    " on it shows whether it reaches the leader. Also check its log, its load and its network"
+                ],
             ),
         };
         let summary = format!("the super {} at {} {what}", member.display_name(), member.address);
