@@ -450,7 +450,7 @@ fn assess_reach(address: &str, description: &Description, follower_port: Option<
         (Some((own, false)), _) => Finding::problem(
             "port",
             format!("{address} cannot reach this node at {own}"),
-            "open or forward that port, and check listen.grpc and listen.advertise",
+            format!("open or forward that port, and check listen.grpc and listen.advertise{}", stale_name_hint(own)),
         ),
         (None, Some(port @ 1..)) if description.requires_declared_port && port != seen.port() => Finding::problem(
             "port",
@@ -462,6 +462,15 @@ fn assess_reach(address: &str, description: &Description, follower_port: Option<
         }
         (None, None) => return None,
     })
+}
+
+/// The caller resolves a name itself, so this machine cannot tell which address it has called.
+fn stale_name_hint(address: &str) -> &'static str {
+    if address.parse::<SocketAddr>().is_ok() {
+        return "";
+    }
+    "; also check that the name resolves to this machine's present address on that super, whose DNS or /etc/hosts may \
+     be stale"
 }
 
 /// `suspected_ms`: see [`Description::suspected_offset_ms`].
@@ -582,6 +591,15 @@ mod tests {
         assert_eq!(assess_super("a:1", "other", &same).verdict, Verdict::Problem);
         let from_port = |port| assess_reach("a:1", &same, Some(port)).unwrap().verdict;
         assert_eq!([4_000, 7_101].map(from_port), [Verdict::Ok, Verdict::Problem]);
+    }
+
+    #[test]
+    fn a_name_that_a_super_cannot_reach_may_resolve_to_another_address() {
+        let suspects_name = |own: &str| {
+            let description = Description { call_back: Some((own.into(), false)), ..description() };
+            assess_reach("a:1", &description, None).unwrap().hint.unwrap().contains("the name resolves")
+        };
+        assert_eq!(["s3.lab:7001", "10.0.0.3:7001", "[::1]:7001"].map(suspects_name), [true, false, false]);
     }
 
     #[test]
