@@ -3260,6 +3260,9 @@ pub mod from_validator {
         /// The other validators that it cannot reach: once it has tried them, and after a change.
         #[prost(message, optional, tag = "6")]
         pub unreachable: ::core::option::Option<Unreachable>,
+        /// Whether the validator cannot write its records, and so signs none: at the start of a stream, and after a change.
+        #[prost(bool, optional, tag = "7")]
+        pub cannot_write: ::core::option::Option<bool>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unreachable {

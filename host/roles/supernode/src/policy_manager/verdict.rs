@@ -4,7 +4,6 @@
 mod rehearsal;
 
 use std::sync::Arc;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::kinds::ConcernKind;
