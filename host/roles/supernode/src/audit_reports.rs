@@ -36,6 +36,17 @@ impl AuditReports {
         self.lock().insert(validator, (term, report)).is_none()
     }
 
+    /// Wakes those who wait for first reports, and forgets the nodes that are no longer validators.
+    pub(crate) fn note_first(&self, is_validator: impl Fn(&NodeId) -> bool) {
+        self.lock().retain(|node, _| is_validator(node));
+        self.first_report.send_replace(());
+    }
+
+    /// The last report of each validator.
+    pub(crate) fn all(&self) -> Vec<(NodeId, AuditReport)> {
+        self.lock().iter().map(|(node, (_, report))| (*node, report.clone())).collect()
+    }
+
     /// The last report of a validator, if it arrived in this term.
     pub(crate) fn of_term(&self, validator: &NodeId, term: Term) -> Option<AuditReport> {
         self.lock().get(validator).filter(|(arrived, _)| *arrived == term).map(|(_, report)| report.clone())

@@ -128,9 +128,9 @@ impl StatementsService {
     async fn seal(&self) -> Result<(), Status> {
         let _sealing = self.sealing.lock().await;
         loop {
-            let reports = self.reports.lock().clone();
+            let reports = self.reports.all();
             let sealable = self.state(move |state| {
-                state.sealable_statement(reports.iter().flat_map(|(node, (_, report))| {
+                state.sealable_statement(reports.iter().flat_map(|(node, report)| {
                     report.signatures.iter().map(|(statement, signature)| (*node, statement, *signature))
                 }))
             });
@@ -237,8 +237,7 @@ impl StatementsService {
         let term = self.group.leadership().borrow().term;
         if self.reports.insert(node, term, report) {
             let set = self.state(|state| state.validators.keys()).await?;
-            self.reports.lock().retain(|node, _| set.contains(node));
-            self.reports.first_report.send_replace(());
+            self.reports.note_first(|node| set.contains(node));
         }
 
         if has_signatures {
