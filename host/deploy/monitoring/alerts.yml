@@ -810,8 +810,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Fewer validators than a quorum are connected, so no record is signed."
-          description: "`pingward validators list` names the missing ones. Start those that are down; on the others, `pingward doctor` tests the network. Remove only one that is lost for good."
+          summary: "Fewer validators than a quorum are connected and can write their records, so no record is signed."
+          description: "`pingward validators list` names the missing ones. Start those that are down; on the others, `pingward doctor` tests the network and the disk. Remove only one that is lost for good."
       - alert: PingwardBatchStuck
         expr: |-
           max by (cluster) (pingward_alerts{code="batch_stuck"}) > 0
@@ -826,7 +826,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A batch of records does not get enough signatures, although a quorum is connected."
+          summary: "A batch of records does not get enough signatures, although a quorum can sign."
           description: "`pingward validators list` shows why. Correct it, then run `pingward record retry --all`."
       - alert: PingwardValidatorUnreachable
         expr: |-
@@ -845,7 +845,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The validator {{ $labels.name }} is connected to the supers, but other validators cannot reach it to collect its signature."
+          summary: "The validator {{ $labels.name }} is connected to the supers, but other validators cannot reach it, or it reaches none of them."
           description: "Check the firewalls and routes between the validators, and its address. `pingward doctor` on a validator shows which others it cannot reach."
       - alert: PingwardValidatorFileGone
         expr: |-

@@ -6,6 +6,7 @@ super:
   round: [interval_ms, ping_timeout_ms, second_ping_bp, grace_rounds, observers, require_declared_port, suspect_share_bp, suspect_min]
   guard: [disagree_share_bp, disagree_min, suspect_rounds]
   checks: [mode, timeout_ms, allow_networks, allow_ports, secret_file]
+  readings: [names]
   guardrails: [members, rows_factor, joins_round, joins_group_round, group_members, probation_rounds, ban_rounds_max, forget_days, bans_round_bp, bans_round_min, moves_bp, moves_min, moves_rounds, points_member, wallet_fee, tariff_max, notice_rounds, notice_always, maintenance_minutes]
   policy_limits: [fuel_base, fuel_member, memory_base_bytes, memory_member_bytes, output_base_bytes, deadline_ms, log_bytes, state_bytes, delta_base_bytes, delta_member_bytes, return_faults]
   records: [batch_bytes, batch_records, batch_ms, pending_bytes, pending_batches, handed_out, digests, certificates, turn_ms, stuck_turns, quorum]
