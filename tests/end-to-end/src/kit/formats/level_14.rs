@@ -9,6 +9,12 @@ pub(super) fn check_features(api: &str) {
     check_planned_work(api);
     check_released_url(api);
     check_last_ban(api);
+    check_earlier_build(api);
+}
+
+/// That release had another compiler, but the same source of its signing policy.
+fn check_earlier_build(api: &str) {
+    assert_eq!(get(api, "/v1/policies")["slots"]["signing"]["active"]["builtin"], true);
 }
 
 /// Each of three sets has sealed one record. An admin withdrew the first two, and undid that for the first.
