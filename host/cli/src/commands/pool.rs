@@ -22,7 +22,7 @@ use selection::Selection;
 /// Number of nodes that a terminal shows, as in `pingward nodes`.
 const TERMINAL_ROWS: usize = 100;
 const OFF: &str = "checks are off";
-const OFF_HINT: &str = "turn them on with `pingward cluster set checks.mode observe`";
+const OFF_HINT: &str = "activate a check, and turn them on with `pingward cluster set checks.mode observe`";
 const STALE: &str = "the super has no leader, or settles no rounds";
 const STALE_HINT: &str = "`pingward status` shows why";
 

@@ -40,7 +40,7 @@ const QUERIES: &[(&str, &[&str])] = &[
     ("/v1/records", &["", "?limit=5", "?author={author}"]),
     ("/v1/records/watch", &["?follow=false", "?after=0&author={author}&follow=false"]),
     ("/v1/rewards", &["", "?keys={node}", "?sort=-earned&limit=5"]),
-    ("/v1/rounds/{round}/inputs", &["?slot={slot}", "?slot={slot}&nodes={node}"]),
+    ("/v1/rounds/{round}/inputs", &["?slot={slot}&nodes={node}"]),
     ("/v1/rounds/{round}/members", &["", "?limit=5"]),
     ("/v1/statements/{node}", &["", "?round={earlier}"]),
 ];

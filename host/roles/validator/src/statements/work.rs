@@ -283,6 +283,9 @@ impl Work {
                         tracing::error!(why, "a restore of the cluster would end this refusal");
                     }
                 }
+                None if matches!(stop, Stop::NewerLevel(_)) => {
+                    self.show_problem(stop.to_string(), false, "upgrade this validator");
+                }
                 None => self.show_problem(stop.to_string(), false, RETRY_HINT),
             },
             Interruption::Local(problem) => self.show_problem(problem, false, RETRY_HINT),

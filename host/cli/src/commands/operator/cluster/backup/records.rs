@@ -48,8 +48,8 @@ impl SavedRecords {
             message.push_str(&format!("\n  {cause}"));
         }
 
-        let hint = "the backup has everything else; remove the cause, and run the command again. If no copy is left, \
-                    `pingward record accept-loss` gives these records up";
+        let hint = "the backup has everything else; remove the cause, and run the command again. During an \
+                    upgrade, add --no-records. If no copy is left, `pingward record accept-loss` gives these records up";
         Err(Failure::new(message, hint).with("gap", to_json(&RecordRange::all_of(&self.gap))))
     }
 }
