@@ -234,7 +234,9 @@ impl ChangeContext {
             return Vec::new();
         }
 
-        Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), &others)
+        // The log shows every value in full; only previews shorten them.
+        let diff = Difference::of_policies(old.map(PolicyParts::from), new.map(PolicyParts::from), &others);
+        diff.into_iter().map(|difference| Difference { short_text: None, obsolete: false, ..difference }).collect()
     }
 
     fn replaced(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Option<ReplacedPolicy> {

@@ -249,7 +249,7 @@ pub const FULL_VALIDATORS: Cause = Cause {
     },
     records: "stuck",
     machine: Some(Third),
-    alert: ("validators_missing", "2 can sign, 3 are needed: no record is signed"),
+    alert: ("validators_missing", "2 can sign, and the quorum is 3: no record is signed"),
     also: &["batch_stuck", "validator_disk_low", "statement_unchecked", "records_few_copies"],
     clue: Some((Third, "no records are stored")),
     cure: |lab| [Third, Fourth].into_iter().for_each(|role| lab.free_disk(role)),

@@ -276,7 +276,7 @@ pub(super) mod tests {
 
         let mut health = healthy();
         health.validators[0].1 = false;
-        assert!(health.alerts()[0].summary.ends_with("3 can sign, 3 are needed: records are still signed"));
+        assert!(health.alerts()[0].summary.ends_with("3 can sign, and the quorum is 3: records are still signed"));
         assert_eq!(health.alerts()[0].labels, [("quorum", "at_risk".to_owned())]);
         health.validators[1].1 = false;
         assert_eq!(health.alerts()[0].labels, [("quorum", "lost".to_owned())]);

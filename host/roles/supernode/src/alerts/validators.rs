@@ -336,12 +336,12 @@ mod tests {
 
         assert_eq!(
             summary(health(true), AlertCode::ValidatorsMissing),
-            "validators that cannot write their records: v4; 3 can sign, 3 are needed: records are still signed"
+            "validators that cannot write their records: v4; 3 can sign, and the quorum is 3: records are still signed"
         );
         assert_eq!(
             summary(health(false), AlertCode::ValidatorsMissing),
-            "validators without a connection: v3; validators that cannot write their records: v4; 2 can sign, 3 are \
-             needed: no record is signed"
+            "validators without a connection: v3; validators that cannot write their records: v4; 2 can sign, and the \
+             quorum is 3: no record is signed"
         );
         assert!(summary(health(true), AlertCode::ValidatorFileGone).ends_with("so it signs no records"));
 

@@ -62,7 +62,7 @@ impl Wording for MissingValidators<'_> {
             }
         };
 
-        let summary = format!("{who}; {signing} can sign, {quorum} are needed: {effect}");
+        let summary = format!("{who}; {signing} can sign, and the quorum is {quorum}: {effect}");
         AlertCode::ValidatorsMissing.alert(summary, hint).graded(degree, "quorum", level)
     }
 }
