@@ -10,6 +10,7 @@ mod stream;
 pub mod summary;
 pub mod validators;
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -56,7 +57,7 @@ impl RecordReader for SuperApi {
                     let (batch, at) = state.batch_of(&digest)?;
                     Some((BatchSnapshot::of(state, batch), at))
                 })?;
-                snapshot.views().find(|(position, _)| *position == at).map(|(_, view)| view)
+                snapshot.views([at]).pop().map(|(_, view)| view)
             });
             let mut found = found.await?;
 
@@ -158,13 +159,17 @@ impl BatchSnapshot {
         Self { cluster: state.meta.cluster.clone(), batch: Arc::clone(batch), contents }
     }
 
-    /// The batch's records with their positions.
-    fn views(&self) -> impl Iterator<Item = (u32, RecordView)> {
-        let proofs = self.batch.proofs(&self.cluster);
-        (0..).zip(&self.batch.records).map(move |(at, entry)| {
+    /// The batch's records at these positions, each with its position.
+    fn views(&self, positions: impl IntoIterator<Item = u32>) -> Vec<(u32, RecordView)> {
+        // The proofs hash the whole batch, which is wasted if a filter has left no position.
+        let proofs = LazyCell::new(|| self.batch.proofs(&self.cluster));
+
+        let mut views = Vec::new();
+        for at in positions {
+            let Some(entry) = self.batch.records.get(at as usize) else { continue };
             let record = self.contents.as_ref().and_then(|contents| contents.records.get(at as usize));
             let record = record.map(|submitted| &submitted.record);
-            let proof = proofs.as_ref().and_then(|proofs| proofs.proof(at));
+            let proof = (*proofs).as_ref().and_then(|proofs| proofs.proof(at));
 
             let view = RecordView {
                 digest: entry.digest.to_string(),
@@ -179,7 +184,8 @@ impl BatchSnapshot {
                 signature: record.and_then(signature_text),
                 certificate: proof.as_ref().map(CertificateView::of),
             };
-            (at, view)
-        })
+            views.push((at, view));
+        }
+        views
     }
 }

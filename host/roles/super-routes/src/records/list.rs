@@ -52,11 +52,9 @@ impl PageSnapshot {
 
         let mut wanted = Vec::new();
         for snapshot in &batches {
-            for (at, view) in snapshot.views() {
-                if is_wanted(&snapshot.batch, at, seek, &request.filter) {
-                    wanted.push(view);
-                }
-            }
+            let positions =
+                (0..snapshot.batch.count).filter(|at| is_wanted(&snapshot.batch, *at, seek, &request.filter));
+            wanted.extend(snapshot.views(positions).into_iter().map(|(_, view)| view));
         }
         let records: Vec<RecordView> = seek.direction().take(wanted.into_iter(), request.limit);
 

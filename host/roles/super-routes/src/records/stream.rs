@@ -79,29 +79,25 @@ impl Source for StateSource {
     fn page(&mut self, after: RecordPosition, author: Option<NodeId>) -> Answer<'_, Option<Page>> {
         let group = self.group.clone();
         Box::pin(async move {
-            let mut page = if after.genesis.is_none_or(|genesis| genesis == self.genesis) {
+            let read = if after.genesis.is_none_or(|genesis| genesis == self.genesis) {
                 let after = after.within(self.genesis);
-                blocking(move || stream_page(&group, after)).await?
+                blocking(move || stream_page(&group, after, author)).await?
             } else {
                 // A super has no records of an earlier incarnation.
-                Some(Page { has_gap: true, records: Vec::new(), last: self.position_after(LogIndex(0)) })
+                Some((Page { has_gap: true, records: Vec::new(), last: self.position_after(LogIndex(0)) }, 0))
             };
+            let Some((page, passed)) = read else { return Ok(None) };
 
-            if let (Some(export), Some(page)) = (&mut self.export, &page) {
+            if let Some(export) = &mut self.export {
                 if page.last.sealed_at > export.end {
                     return Ok(None);
                 }
                 export.read_to = page.last.sealed_at;
                 export.has_gap |= page.has_gap;
-                export.unread = export.unread.saturating_sub(page.records.len() as u64);
+                // An export counts the records of all authors, to notice those that have expired.
+                export.unread = export.unread.saturating_sub(passed);
             }
-
-            // An export has counted the records of all authors, to notice those that have expired.
-            if let (Some(page), Some(author)) = (&mut page, author) {
-                let author = author.to_string();
-                page.records.retain(|(_, view)| author == view.author);
-            }
-            Ok(page)
+            Ok(Some(page))
         })
     }
 
@@ -161,16 +157,31 @@ fn locate_sequence(state: &kernel::State, after: InIncarnation<u64>) -> Start {
     Start::at_sequence(end_of_batch(seal).within(ours), sequence, last)
 }
 
-/// The records of the next sealed batches; `None` if nothing is sealed after this position.
-fn stream_page(group: &Group, after: RecordPosition) -> Option<Page> {
+/// The records of the next sealed batches, and their number before the filter for `author`. `None` if nothing is sealed
+/// after this position.
+fn stream_page(group: &Group, after: RecordPosition, author: Option<NodeId>) -> Option<(Page, u64)> {
     let StreamSnapshot { batches, has_gap, last } = group.read(|state| StreamSnapshot::of(state, after))?;
 
     let mut records = Vec::new();
-    for (at, batch) in &batches {
-        let views = batch.views().map(|(index, view)| (RecordPosition { index, sealed_at: *at, ..after }, view));
-        records.extend(views.filter(|(position, _)| position.is_after(after)));
+    let mut passed = 0_u64;
+    for (at, snapshot) in &batches {
+        let start = RecordPosition { index: 0, sealed_at: *at, ..after };
+
+        let mut wanted = Vec::new();
+        for (index, entry) in (0_u32..).zip(&snapshot.batch.records) {
+            let position = RecordPosition { index, ..start };
+            if position.is_after(after) {
+                passed += 1;
+                if author.is_none_or(|author| author == entry.author) {
+                    wanted.push(index);
+                }
+            }
+        }
+
+        let views = snapshot.views(wanted);
+        records.extend(views.into_iter().map(|(index, view)| (RecordPosition { index, ..start }, view)));
     }
-    Some(Page { has_gap, records, last })
+    Some((Page { has_gap, records, last }, passed))
 }
 
 /// A copy of the next sealed batches of a stream.
