@@ -13,6 +13,7 @@ use api::view::{PageLinks, PayoutRowView, PayoutRows, PayoutSum, PayoutView};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
+use kernel::NodeId;
 use kernel::base::plain;
 use kernel::base::text::trim_copied;
 use kernel::points::payout::{Payout, PayoutRow};
@@ -176,10 +177,17 @@ fn select(rows: Vec<(usize, PayoutRow)>, search: &str, is_descending: Option<boo
 
 /// `search` must be in lower case.
 fn matches_search(row: &PayoutRow, search: &str) -> bool {
-    row.name.to_lowercase().contains(search)
+    search.is_empty()
+        || row.name.to_lowercase().contains(search)
         || row.address.as_str().to_lowercase().contains(search)
-        || row.node.to_string().starts_with(search)
-        || row.owner.is_some_and(|owner| owner.to_string().starts_with(search))
+        || key_starts_with(&row.node, search)
+        || row.owner.is_some_and(|owner| key_starts_with(&owner, search))
+}
+
+/// Whether the hex digits of a key begin with `prefix`. The first digit mostly decides, so the key is not formatted.
+fn key_starts_with(key: &NodeId, prefix: &str) -> bool {
+    let mut digits = key.0.into_iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    prefix.chars().all(|wanted| digits.next().and_then(|digit| char::from_digit(u32::from(digit), 16)) == Some(wanted))
 }
 
 /// One page of the selected rows, with the sum of all of them.
@@ -250,6 +258,17 @@ fn csv_cells(row: PayoutRowView) -> [String; COLUMNS.len()] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_key_starts_with_the_prefixes_of_its_text() {
+        let key = NodeId([0x0a; 32]);
+        let text = key.to_string();
+        let too_long = format!("{text}0");
+
+        for prefix in ["", "0", "0a", "0a0", "a", "0b", "0A", "m0", "0ä", text.as_str(), too_long.as_str()] {
+            assert_eq!(key_starts_with(&key, prefix), text.starts_with(prefix), "{prefix}");
+        }
+    }
 
     #[test]
     fn pages_of_rows_lead_to_their_neighbours() {
