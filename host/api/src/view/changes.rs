@@ -208,15 +208,20 @@ impl ChangeContext {
             Some(self.policy(word).map_or_else(|| short.into(), |row| format!("{} ({short})", row.description.name)))
         };
 
-        let replace = |word: &str| {
-            let bare = word.trim_end_matches(PUNCTUATION);
-            label(bare).map_or_else(|| word.into(), |label| word.replacen(bare, &label, 1))
-        };
-
-        text.split(' ').map(replace).collect::<Vec<String>>().join(" ")
+        let mut labelled = String::with_capacity(text.len());
+        for word in text.split_inclusive(' ') {
+            let bare = word.trim_end_matches(' ').trim_end_matches(PUNCTUATION);
+            labelled.push_str(label(bare).as_deref().unwrap_or(bare));
+            labelled.push_str(word.strip_prefix(bare).unwrap_or_default());
+        }
+        labelled
     }
 
     fn diff(&self, change: &ChangeLogEntry, subject: Option<&ChangeSubject>) -> Vec<Difference> {
+        if !matches!(subject, Some(ChangeSubject::Setting(_))) && !replaces_policy(subject) {
+            return Vec::new();
+        }
+
         let from = change.from.as_str();
         let to = change.to.as_str();
         // Rows of earlier releases lack the interval of their time.
@@ -230,7 +235,7 @@ impl ChangeContext {
         let new = self.policy(to);
         // A policy that is no longer stored must not look like an empty slot.
         let is_complete = old.is_some() && (new.is_some() || to == NEUTRAL);
-        if !is_complete || !replaces_policy(subject) {
+        if !is_complete {
             return Vec::new();
         }
 

@@ -53,6 +53,8 @@ list_query! {
 /// A query with its node resolved.
 struct Filter {
     query: ChangesQuery,
+    /// The words of the query's `search`, in lower case.
+    words: Vec<String>,
     /// `None` if the query names no node.
     node: Option<NodeFilter>,
 }
@@ -162,6 +164,12 @@ impl NodeFilter {
 }
 
 impl Filter {
+    fn new(query: ChangesQuery, node: Option<NodeFilter>) -> Self {
+        let search = query.search.as_deref().unwrap_or_default().to_lowercase();
+        let words = search.split_whitespace().map(str::to_owned).collect();
+        Self { query, words, node }
+    }
+
     fn matches_heading(&self, change: &ChangeLogEntry) -> bool {
         let ChangesQuery { topic, kind, operator, routine, .. } = &self.query;
         if topic.is_none() && kind.is_none() && operator.is_none() && routine.is_none() {
@@ -177,7 +185,9 @@ impl Filter {
 
     /// Whether the texts that readers see of a change have all words of `search`, in any case.
     fn matches_search(&self, change: &ChangeLogEntry, remark: Option<&str>, context: &ChangeContext) -> bool {
-        let Some(search) = &self.query.search else { return true };
+        if self.words.is_empty() {
+            return true;
+        }
 
         let heading = ChangeHeading::of(change);
         let (text, diff) = context.describe(change, &heading);
@@ -186,7 +196,7 @@ impl Filter {
         texts.extend(remark.into_iter().chain(diff.iter().map(|difference| difference.text.as_str())));
 
         let all = texts.join(" ").to_lowercase();
-        search.to_lowercase().split_whitespace().all(|word| all.contains(word))
+        self.words.iter().all(|word| all.contains(word.as_str()))
     }
 
     /// The views of the rows that match. Adds the work of searching their operations to `rows_read`.
@@ -256,7 +266,7 @@ pub async fn changes(
         freshness,
         move |store| {
             let node = node.map(|given| part.group.read(|state| NodeFilter::new(given, state)));
-            let filter = Filter { query, node };
+            let filter = Filter::new(query, node);
             let page = read_page(&part, &filter, seek, limit)?;
             Ok((page, store.changes_since()?))
         },
