@@ -55,11 +55,17 @@ named_enum! {
         PaysNobody = "pays_nobody",
         ExcludesMost = "excludes_most",
         FailsEveryNode = "fails_every_node",
-        ReplacesScheduled = "replaces_scheduled",
+        RefusesMost = "refuses_most",
+        PaysAgain = "pays_again",
+        RolledBack = "rolled_back",
+        /// An automatic rollback from before feature level 16 has replaced the policy.
         ReplacedAfterFaults = "replaced_after_faults",
         /// The super could not try the policy, which is no pass.
         NoResult = "no_result",
-        /// Such as abandoned memory, refused records or another fee.
+        /// The file of `policy apply` has another value for a cluster setting. No super reports this.
+        SettingDiffers = "setting_differs",
+        ReplacesScheduled = "replaces_scheduled",
+        /// Such as abandoned memory or another fee.
         Other = "other",
     }
 }

@@ -12,6 +12,7 @@ mod changes;
 mod checks;
 mod cluster;
 mod decisions;
+mod deductions;
 mod diagnosis;
 mod differences;
 mod earnings;
@@ -66,7 +67,6 @@ pub use alert_codes::{AlertCode, AlertScope};
 pub use approvals::{
     ApprovalsView, ApproverView, ApproversView, ChangeRequestDetail, ChangeRequestView, PolicyApproved,
 };
-pub use builtin_docs::is_earlier_builtin;
 pub use cause::{Cause, CauseKind};
 pub use changes::{CHANGE_TOPICS, ChangeContext, ChangeHeading, ChangeView, Changes, NamedNode, ReplacedPolicy};
 pub use checks::{
@@ -77,6 +77,7 @@ pub use decisions::{
     Accepted, Banned, Changed, Compensated, CompensationDryRun, DryRunLine, EffectiveFrom, Rewound, SettingsChanged,
     SettingsPreview, Warning,
 };
+pub use deductions::{DeductionLine, Deductions};
 pub use diagnosis::{Diagnosis, Evidence, shares_silence};
 pub use differences::{COMPONENT_KEY, ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
@@ -118,7 +119,8 @@ pub use payouts::{
     PayoutSum, PayoutTerms, PayoutView, PayoutWarning, Payouts, ReturnAnswer, ReturnPayoutBody,
 };
 pub use policies::{
-    FailureView, PoliciesView, PolicyView, ReplicaView, ScheduledView, SlotFault, SlotView, Slots, UploadView, replicas,
+    FailureView, FaultyRounds, PoliciesView, PolicyView, PreviousPolicy, ReplicaView, ScheduledView, SlotFault,
+    SlotView, Slots, UploadView, replicas,
 };
 pub use pool::{
     AddressFamily, EndpointOrigin, OldPoolView, OldReason, PoolCandidate, PoolEntryView, PoolRest, PoolState, PoolView,

@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::problem::Code;
-use api::view::{Status, to_json};
+use api::view::to_json;
 pub(crate) use batches::key_batches;
 use body::{RequestBody, form};
 pub use change::is_outcome_unknown;
@@ -34,7 +34,6 @@ use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
 use kernel::base::format::exact_duration;
 use kernel::base::limits::{REASON_BYTES, STAGE_S};
 use kernel::base::plain;
-use kernel::{Feature, FeatureLevel};
 use key::ReaderKey;
 pub(crate) use key::key_token;
 use password::basic_authorization;
@@ -237,24 +236,14 @@ impl ApiClient {
         }
     }
 
-    /// Whether all supers know a feature; `None` if the node does not say.
-    pub async fn cluster_has(&self, feature: Feature) -> Result<Option<bool>, Failure> {
-        let group = self.read_if_offered::<Status>("/v1/status").await?.and_then(|status| status.group);
-        Ok(group.map(|group| FeatureLevel(group.feature_level).has(feature)))
-    }
-
     /// Reads a route. The answer is what the node sent, including fields that this release does not know.
     pub fn get<'a>(&'a self, route: &'a str) -> BoxFuture<'a, Result<Value, Failure>> {
         Box::pin(async move { self.request_json(Method::GET, &self.with_level(route), None, RESPONSE_TIMEOUT).await })
     }
 
-    /// Like [`Self::get`], with a `parameter` that selects a part of the answer. A super of 0.15.0 refuses parameters that
-    /// it does not know, and is then asked for the whole answer.
-    pub async fn get_at_least(&self, route: &str, parameter: &str) -> Result<Value, Failure> {
-        match self.get(&with_parameter(route, parameter)).await {
-            Err(failure) if is_bad_request(&failure) => self.get(route).await,
-            answer => answer,
-        }
+    /// Like [`Self::get`], with a further `parameter`.
+    pub async fn get_with(&self, route: &str, parameter: &str) -> Result<Value, Failure> {
+        self.get(&with_parameter(route, parameter)).await
     }
 
     /// Like [`Self::get`], for commands that alerts name. Without a leader and a read level, it reads the super's own

@@ -66,7 +66,7 @@ pub fn build(values: &mut Values) -> Result<Config, ConfigError> {
 }
 
 /// The policies of the slots for which the values set a key. Each one is what a super would make of the same section.
-pub fn build_policies(values: &mut Values) -> Result<BTreeMap<Slot, PolicySource>, ConfigError> {
+pub fn named_policies(values: &mut Values) -> BTreeMap<Slot, PolicySource> {
     let mut named = policies(values);
     named.retain(|slot, _| names_policy(values, *slot));
     require_check_component(values, &named);
@@ -79,7 +79,7 @@ pub fn build_policies(values: &mut Values) -> Result<BTreeMap<Slot, PolicySource
         let hint = "write a section such as [policy.ban], with the keys `component` and `config`";
         values.report("policy", "the file names no policy".into(), hint);
     }
-    if values.problems.is_empty() { Ok(named) } else { Err(ConfigError::new(std::mem::take(&mut values.problems))) }
+    named
 }
 
 fn derive(values: &mut Values) -> Config {

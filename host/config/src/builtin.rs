@@ -84,7 +84,7 @@ pub static ALL: [Builtin; 25] = [
     builtin!(Check, "check-dns"),
 ];
 
-/// Released components that an earlier compiler has built from the present source. Remove a line when that source changes.
+/// Released components that an earlier compiler has built from the present source. When that source changes, move the line to [`EARLIER_VERSIONS`].
 const EARLIER_BUILDS: &[(&str, &str)] = &[
     ("ban-strikes", "sha256:e6f0b0dc0a1fb839b8e5fe27ed16b82c37541eddadf3b00b59d397f1364a71bb"),
     ("ban-uptime", "sha256:428aaafde01365eda976fd5dac5dfe17abe2d2af159bfa68a174275bf5222bd3"),
@@ -111,13 +111,68 @@ const EARLIER_BUILDS: &[(&str, &str)] = &[
     ("work-share", "sha256:779e51d0a21e5573f9275a00d9b2ccad6443987c524c4390308641e9c37cc6cf"),
 ];
 
+/// Released components whose source has changed since.
+const EARLIER_VERSIONS: &[(&str, &str)] = &[
+    ("ban-strikes", "sha256:b88e651524993195336341bf23f33718f26a6ac7ed0184b10e726114c51d4210"),
+    ("ban-strikes", "sha256:f1b3ba333d76d255c66c27eea04173a3911fda7a038df1c9c71f916dec7a3d7e"),
+    ("ban-uptime", "sha256:7e43765529a1efc6c3e4d6843ac592c078a7a46adb4cacf06a4aa895f74f81be"),
+    ("ban-uptime", "sha256:6047e801ff91a07ed3773451210d44eae7b5a8ab272000d02144f0be8fe6f809"),
+    ("check-dns", "sha256:9502a460f7d4cbba571e544924a6a50120c7f0859cf2039f3971fa72f88902c5"),
+    ("check-http", "sha256:4a17e19c535901a09dec383ddc939bf699ecb9a534e8fb750926e36affd82a07"),
+    ("check-http", "sha256:884111575a2491cf9bb16ddcaa6ccbb4a528337c96857d23c6434690a81940a4"),
+    ("check-http", "sha256:bac0f1255e11e3627113c5b20d1f261e3671e5e6bb542fec9b9ce7fc069194ed"),
+    ("check-http", "sha256:85d5629279a556c759ab66a6df099f1141154fabaec5f874003ace11a080ab4d"),
+    ("check-http", "sha256:f4dd73e9398695b10a4e9c8261e0d0a93a5f0bc58622355bbe5973f09228699e"),
+    ("check-ntp", "sha256:a9ffac49f5424d3cac23245a3c1c9f1269961b24be6df431a4f6be207c8bbf86"),
+    ("check-ntp", "sha256:97662dafca60918e1974a78c27d4a26e59607d5ff3bc608aa164fb36baa6996a"),
+    ("check-tcp", "sha256:482fc434e7c26eda6bca8998b4750fc8f7d2e673271f8e018b3c3b872c6f6b34"),
+    ("cosmos-window", "sha256:4f97fe41edb348c8aa5d4834a0a5efe323adbe075bbc33953ce5eee1b49203b7"),
+    ("lido-csm", "sha256:1174f0b21b42e68fc6416a585444c18004988f6113e7b754dd7d95e301f4fadf"),
+    ("network-share", "sha256:fccde4696c13ad6147a4fd2265e0fc50edd6d09a22037ebbc31e12f530bad78c"),
+    ("ntp-pool", "sha256:c3b881a96b7b0aa7157fd0f6d524e5e2f4e4af6c2552bdd5447bde8723ec8d67"),
+    ("owner-cap", "sha256:e48773f54e21dac914c31d83b3e4e0b0fb2ecb495bffbde8c6ec1b544e54578b"),
+    ("oxen-credit", "sha256:38c1a383d807efe9a3414a117c33edd34b6676cf46bf5f7a91d2070670605f3e"),
+    ("reward-flat", "sha256:73e6ccd3447d69052249c0d1ccafa9558cf1d2228b3a96fc2432c18ceea98eb8"),
+    ("reward-table", "sha256:365a56a9b6abca6b1c1dc6ea9eb1bcd9dc2e3e431916ce130ac3a5423f8d8bfe"),
+    ("reward-table", "sha256:c1159f3df65a27aa0560918796539ac1e1079b72a9d258644ce89a5f58d78828"),
+    ("reward-table", "sha256:c1e811daec6f8174aa39c581611b6d2854e9e42eb2f2af3c843ecadfb14d1679"),
+    ("reward-table", "sha256:b546a5b4d55b8e9d7646c73a6fbd99736d8d0dee92dabfb7301b0bd94c190b57"),
+    ("ripe-atlas", "sha256:936c1ada7178d224565978bbfcffba93bdc353666f85cf12268540d43a6c6064"),
+    ("rpc-ban", "sha256:e6637dcfdc001e1f52833d9a02ba3d87bc471ffd6469f8decb6ec9fb9dcbc17f"),
+    ("rpc-ban", "sha256:9f8d08ed2c188fbd8a54d73aabf317967c586e023860048c1f60d4b970ced734"),
+    ("rpc-lag", "sha256:42089ff9fa1467b3e8ef9714052db0bb98dd7592271fcc9579022648c7de292b"),
+    ("rpc-lag", "sha256:f28e7ce77cbd78bbf3baefd13d84ead842521b3ad7077b6501f5a6ecf41a6edd"),
+    ("sign-basic", "sha256:21c8e50020294b62ad9bd611d8a011258f0258d51454141a1eb8082e72728ef9"),
+    ("sign-quota", "sha256:47bf983a9d3c3503c6bbd168116748e13a7f8e50f00b2a166712f71b610a142b"),
+    ("solana-tvc", "sha256:5bee77786b14a13382506025428be772a49f2f57a1c21af8258112872f23e77b"),
+    ("solana-tvc", "sha256:b242fe8f0424ac91c2abe2b6c296010fcd1e665a66d5d378152bb209000a5fcb"),
+    ("storj-online", "sha256:71ec804ff189e4db542444ff7b536932025323f8ef090ef1c196c94e6a6b2c1c"),
+    ("tor-flags", "sha256:5a46c0844683177050f5d7d9b2429e6696dbac9a50952528868d52015892b984"),
+    ("work-share", "sha256:edec8390cd75925c1d5c60f21ba01ca89d9d3656f4161e7b2a841b048e621824"),
+];
+
 /// Whether a component is this release's version of the builtin policy of this name. An earlier version or a copy has the
 /// same name, but can have other keys and defaults.
 pub fn is_builtin(name: &str, component: &Digest) -> bool {
     static DIGESTS: [OnceLock<Digest>; ALL.len()] = [const { OnceLock::new() }; ALL.len()];
     let found = ALL.iter().zip(&DIGESTS).find(|(builtin, _)| builtin.name == name);
     found.is_some_and(|(builtin, digest)| digest.get_or_init(|| Digest::of(builtin.component)) == component)
-        || EARLIER_BUILDS.iter().any(|(built, digest)| *built == name && *digest == component.to_string())
+        || name_in(EARLIER_BUILDS, component) == Some(name)
+}
+
+/// Whether a component is a builtin of an earlier release, of which this release has a newer version.
+pub fn is_earlier_version(component: &Digest) -> bool {
+    name_in(EARLIER_VERSIONS, component).is_some()
+}
+
+/// Whether any release has shipped a component under this name.
+pub fn is_any_version(name: &str, component: &Digest) -> bool {
+    is_builtin(name, component) || name_in(EARLIER_VERSIONS, component) == Some(name)
+}
+
+fn name_in(table: &[(&'static str, &str)], component: &Digest) -> Option<&'static str> {
+    let component = component.to_string();
+    table.iter().find(|(_, digest)| *digest == component).map(|(name, _)| *name)
 }
 
 /// Finds a builtin policy by its name.

@@ -1,13 +1,10 @@
 //! Loads a config file, either for use or for display.
 
-use std::collections::BTreeMap;
 use std::path::Path;
-
-use kernel::policies::interface::Slot;
 
 use crate::read::{self, Values};
 use crate::schema::schema;
-use crate::{Config, ConfigError, ConfigProblem, PolicySource, SourceLocation, build, input};
+use crate::{Config, ConfigError, ConfigProblem, SourceLocation, build, input};
 
 /// The environment variables of this process that override config keys, or may be meant to.
 pub fn environment() -> Vec<(String, String)> {
@@ -58,12 +55,6 @@ pub fn parse(path: &Path, source: &str, env: &[(String, String)]) -> Result<Conf
 pub fn load_complete(path: &Path, env: &[(String, String)]) -> Result<Config, ConfigError> {
     let config = load(path, env)?;
     if config.missing_components.is_empty() { Ok(config) } else { Err(ConfigError::new(config.missing_components)) }
-}
-
-/// The policies that the sections `[policy.SLOT]` of any TOML file name, at least one. No variable overrides them, so
-/// the same file means the same policies on every machine.
-pub fn parse_policies(path: &Path, source: &str) -> Result<BTreeMap<Slot, PolicySource>, ConfigError> {
-    build::build_policies(&mut Values::read_policies(path, source))
 }
 
 /// A key with its value and its source, for display.

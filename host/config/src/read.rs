@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use kernel::nearest;
+use kernel::policies::interface::Slot;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -37,17 +38,9 @@ pub struct Values {
 impl Values {
     pub fn read(path: &Path, source: &str, env: &[(String, String)]) -> Self {
         let mut values = Self { file: path.into(), ..Self::default() };
-        values.read_file(path, source, |_| true);
+        values.read_file(path, source);
         values.read_environment(env);
         values.warnings = crate::warnings::of_variables(env);
-        values
-    }
-
-    /// Reads only the sections `[policy.SLOT]`. The rest of the file may belong to a node, or to another program.
-    pub fn read_policies(path: &Path, source: &str) -> Self {
-        let mut values = Self { file: path.into(), ..Self::default() };
-        // A misspelt section is read too, and so reported. Otherwise its slot would pass for one that the file omits.
-        values.read_file(path, source, resembles_policy);
         values
     }
 
@@ -84,8 +77,7 @@ impl Values {
         self.problems.push(ConfigProblem { location: self.location(name), message, hint: hint.into() });
     }
 
-    /// `is_wanted` chooses among the names at the top of the file.
-    fn read_file(&mut self, path: &Path, source: &str, is_wanted: fn(&str) -> bool) {
+    fn read_file(&mut self, path: &Path, source: &str) {
         let (table, errors) = DeTable::parse_recoverable(source);
         self.has_syntax_error = !errors.is_empty();
 
@@ -107,9 +99,7 @@ impl Values {
 
         // After a syntax error the rest of the table is a guess, so keys are checked only in valid TOML.
         if !self.has_syntax_error {
-            let wanted: DeTable<'_> =
-                table.into_inner().into_iter().filter(|(name, _)| is_wanted(name.get_ref())).collect();
-            self.read_table("", &wanted, &|span| SourceLocation::of(path, source, span));
+            self.read_table("", table.get_ref(), &|span| SourceLocation::of(path, source, span));
         }
     }
 
@@ -214,13 +204,16 @@ fn is_within(known: &str, section: &str) -> bool {
     known.strip_prefix(section).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-fn resembles_policy(name: &str) -> bool {
-    nearest(name, ["policy", "policies"].into_iter()).is_some()
-}
-
 /// What to do about the unknown section `key` within `section`.
 fn section_hint(section: &str, key: &str, table: &DeTable<'_>) -> String {
-    let is_misspelt_policy = section.is_empty() && resembles_policy(key);
+    // Such as [reward], [policy_reward] or [reward.policy].
+    if let Some(slot) = Slot::ALL.into_iter().find(|slot| key.split(['_', '-']).any(|word| word == slot.name()))
+        && section.is_empty()
+    {
+        return format!("did you mean [policy.{slot}]?");
+    }
+
+    let is_misspelt_policy = section.is_empty() && nearest(key, ["policy", "policies"].into_iter()).is_some();
     let is_policy = is_misspelt_policy || section == "policy";
     let meant = match table.iter().next() {
         Some((slot, _)) if is_misspelt_policy => join("policy", slot.get_ref()),

@@ -425,9 +425,11 @@ fn the_default_config_is_used_only_for_the_default_component() {
 
 #[test]
 fn a_file_of_policies_names_only_the_slots_of_its_sections() {
-    let text = "title = \"ours\"\n[tool.other]\nkey = 1\n[policy_limits]\nkey = 1\n[policy.signing]\n\
+    let text = "[node]\nname = \"a\"\n[round]\nping_timeout_ms = 8_000\n[checks]\nmode = \"enforce\"\n[policy.signing]\n\
                 [policy.reward]\nconfig = { points_per_round = 7 }\n[policy.ban]\ncomponent = \"builtin:ban-uptime\"\n";
-    let policies = parse_policies(Path::new("policies.toml"), text).unwrap();
+    let PolicyFile { policies, settings, node_keys } = PolicyFile::parse(Path::new("policies.toml"), text).unwrap();
+    assert_eq!(settings, [("round.ping_timeout_ms", "8000".to_owned()), ("checks.mode", "enforce".into())]);
+    assert_eq!(node_keys, ["node.name"]);
 
     let named: Vec<String> =
         policies.iter().map(|(slot, source)| format!("{slot} {} {}", source.component, source.config)).collect();
@@ -442,13 +444,20 @@ fn a_mistake_in_a_file_of_policies_does_not_pass_for_an_omitted_slot() {
         ("[polcy.reward]\nconfig = {}", "did you mean [policy.reward]?"),
         ("[policy.reward]\ncomponent = \"reward-table\"", "did you mean `builtin:reward-table`?"),
         ("[policies.ban]\nconfig = {}", "there is no section [policies]"),
+        ("[policy.ban]\nconfig = {}\n[reward]\nconfig = {}", "did you mean [policy.reward]?"),
+        ("[policy.ban]\nconfig = {}\n[policy_reward]\nconfig = {}", "did you mean [policy.reward]?"),
+        ("[policy.ban]\nconfig = {}\n[reward.policy]\nconfig = {}", "did you mean [policy.reward]?"),
+        ("[policy.ban]\nconfig = {}\n[tool.other]\nkey = 1", "there is no section [tool]"),
+        ("component = \"builtin:ban-uptime\"\n[policy.ban]\nconfig = {}", "no key `component` outside a section"),
+        ("[policy.ban]\nconfig = {}\n[checks]\nmod = \"enforce\"", "did you mean `mode`?"),
+        ("[policy.ban]\nconfig = {}\n[checks]\nmode = \"on\"", "observe"),
         ("[policy.bans]\nconfig = {}", "did you mean [policy.ban]?"),
         ("[policy.ban]\nconfg = {}", "did you mean `config`?"),
         ("[policy.check]\nconfig = { path = \"/\" }", "needs `policy.check.component`"),
         ("[policy.ban]\ncomponent = \"nowhere\"", "there is no file nowhere"),
         ("[policy.ban", "this is not TOML"),
     ] {
-        let error = parse_policies(Path::new("policies.toml"), text).unwrap_err().to_string();
+        let error = PolicyFile::parse(Path::new("policies.toml"), text).unwrap_err().to_string();
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
@@ -461,7 +470,10 @@ fn a_folder_is_a_component_in_a_file_of_policies_but_not_for_a_super() {
     std::fs::write(&file, text).unwrap();
     std::fs::create_dir(dir.path().join("rule")).unwrap();
 
-    assert_eq!(parse_policies(&file, text).unwrap()[&Slot::Ban].component, Component::File(dir.path().join("rule")));
+    assert_eq!(
+        PolicyFile::parse(&file, text).unwrap().policies[&Slot::Ban].component,
+        Component::File(dir.path().join("rule"))
+    );
     let error = load_complete(&file, &[]).unwrap_err().to_string();
     assert!(error.contains("rule is a folder") && error.contains("`pingward policy apply FILE`"), "{error}");
 }

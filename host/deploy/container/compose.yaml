@@ -12,7 +12,7 @@ x-confined: &confined
 
 x-node: &node
   <<: *confined
-  image: ${PINGWARD_IMAGE:-pingward:0.16.0}
+  image: ${PINGWARD_IMAGE:-pingward:0.17.0}
   # An image of this name in a public registry would be somebody else's.
   pull_policy: never
   read_only: true

@@ -1,4 +1,4 @@
-//! The rules of judgement, of the pool, of labels, of memory and of the config file that only earlier
+//! The rules of judgement, of the pool, of labels, of memory, of rollbacks and of the config file that only earlier
 //! [feature levels](crate::machine::features) use.
 //!
 //! Supers follow them during a rolling upgrade, and audits and backtests when they replay old rounds. To learn today's
@@ -6,6 +6,7 @@
 //!
 //! Invariant: their results never change.
 
+mod automatic_rollback;
 pub(crate) mod backoff;
 pub(crate) mod common_cause;
 mod config_file;

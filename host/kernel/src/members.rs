@@ -317,6 +317,13 @@ pub struct Hot {
     /// Whether its last exclusion only continues an earlier one, which no longer uses the guardrails' limit.
     #[cbor(n(29), default, skip_if = "core::ops::Not::not")]
     pub continues_exclusion: bool,
+    /// Total points that reward policies have taken from it, from feature level 16 on.
+    #[cbor(n(30), default, skip_if = "has_no_points")]
+    pub deductions: Points,
+}
+
+const fn has_no_points(points: &Points) -> bool {
+    points.0 == 0
 }
 
 const fn is_zero(seats: &u8) -> bool {

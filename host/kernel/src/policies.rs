@@ -1,6 +1,5 @@
 //! The life cycle of a policy: it is uploaded through the log in pieces, staged, acknowledged by the supers, and
-//! activated from a round on. An operator can roll it back. After repeated faults, a policy is also rolled back
-//! automatically, unless it is a signing policy, or there is a [`RollbackObstacle`]. See `protocol.md#policy-changes`.
+//! activated from a round on. Only an operator can roll it back. See `protocol.md#policy-changes`.
 //!
 //! A cluster has one *slot* for each kind of decision: reward, ban, check and signing. A slot has at most one active
 //! policy, and is *neutral* without one. A *staged* policy is known to the cluster, but decides nothing yet. A *fault*
@@ -15,13 +14,10 @@
 //! 40             B is staged, and the supers report ready      A
 //! 40             an operator activates B                       A        B from 42
 //! 41             the settlement switches the slot              B
-//! 42, 43         B traps, and decides nothing                  B
-//! 44             B traps a third time, the default limit       B        A from 46
+//! 42 to 44       B traps, and decides nothing                  B
+//! 44             an operator rolls back                        B        A from 46
 //! 45             the settlement switches the slot back         A
 //! ```
-//!
-//! The traps need not be consecutive: each one counts for [`FAULT_WINDOW_ROUNDS`] rounds. Timeouts are counted
-//! separately and only in a row, because the leader may be slow rather than the policy.
 //!
 //! A policy can store a few bytes for each member between rounds: its [`Memory`]. The [`memory::handover`] decides
 //! which memory a new policy gets.
@@ -32,21 +28,22 @@ use std::collections::BTreeMap;
 
 use minicbor::{Decode, Encode};
 
-use crate::base::limits::{DEADLINE_FAULTS, DEADLINE_FAULTS_ALONE, FAULT_WINDOW_ROUNDS, NOTICE_ROUNDS};
+use crate::base::limits::NOTICE_ROUNDS;
 use crate::legacy::one_saved_memory::OnlySavedRow;
 use crate::policies::change::PolicyChangeKind;
-use crate::policies::interface::{Description, Fault, FaultKind, Slot};
+use crate::policies::interface::{Description, Slot};
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, LogIndex, NodeId,
     PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Seat, State,
 };
 
 pub mod approval;
-mod automatic_rollback;
 pub mod calls;
 pub mod change;
 pub mod columns;
 mod failure;
+mod fault_count;
+mod fuel;
 pub mod interface;
 mod joint;
 pub mod memory;
@@ -55,8 +52,8 @@ pub mod stage;
 mod switch;
 pub mod upload;
 
-pub use automatic_rollback::RollbackObstacle;
-pub use failure::PolicyFailure;
+pub use failure::{FaultSeries, PolicyFailure};
+pub use fuel::{FuelUse, HIGH_FUEL_PERCENT};
 pub use memory::handover::{IncomingMemory, Switch};
 pub use memory::memories::MemoryPlace;
 pub(crate) use memory::move_memory::STRIKES_BYTES;
@@ -140,10 +137,10 @@ pub struct SlotRow {
     /// The next policy, with its first round.
     #[n(3)]
     pub scheduled: Option<ScheduledActivation>,
-    /// Rounds with a deterministic fault, within the last [`FAULT_WINDOW_ROUNDS`].
+    /// Rounds with a deterministic fault, within the last [`FAULT_WINDOW_ROUNDS`](crate::base::limits::FAULT_WINDOW_ROUNDS).
     #[n(4)]
     pub faults: Vec<RoundId>,
-    /// Number of consecutive faults because the policy exceeded its time limit ([`FaultKind::Deadline`]).
+    /// Number of consecutive faults because the policy exceeded its time limit.
     #[n(5)]
     pub deadline_faults: u32,
     /// Whether the guardrails hold moves of this slot until an operator accepts them.
@@ -171,7 +168,7 @@ pub struct SlotRow {
     #[n(13)]
     pub raised_limits: Option<Vec<(String, u64)>>,
     /// The limit that made the policy's last call fail because an operator had lowered it; `None` if the call succeeded
-    /// or failed for another reason. Only a lowered time limit can still lead to a rollback.
+    /// or failed for another reason.
     #[n(14)]
     pub limiting_setting: Option<String>,
     /// An operator's last rollback. Always `None` below feature level 5.
@@ -197,9 +194,14 @@ pub struct SlotRow {
     /// level 15 do not count.
     #[n(21)]
     pub has_decided: Option<bool>,
-    /// What `has_decided` was when the previous policy was replaced. A restore that replaces the memories clears it.
+    /// What `has_decided` was when the previous policy was replaced. A restore that replaces the memories clears it. Only
+    /// automatic rollbacks read it.
     #[n(22)]
     pub previous_has_decided: Option<bool>,
+    /// The policies that an operator has rolled back and nobody has activated since, oldest first. `None` if there are
+    /// none, and below feature level 16.
+    #[n(23)]
+    pub rolled_back: Option<Vec<Digest>>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.
@@ -248,7 +250,8 @@ pub struct ScheduledActivation {
     /// The first round that it decides.
     #[n(1)]
     pub round: RoundId,
-    /// Whether it is an automatic rollback: the failed policy then does not become the previous one.
+    /// Whether it is an automatic rollback, which is scheduled only below feature level 16. The failed policy then does
+    /// not become the previous one.
     #[n(2)]
     pub is_rollback: bool,
     /// Whether it was activated without the notice period of the settings.
@@ -307,9 +310,11 @@ impl State {
         self.meta.settled == RoundId(0) && self.slot(slot).row.active.is_none()
     }
 
-    /// A copy for the rehearsal of a policy that need not be staged. It has only the policy's own slot.
+    /// A copy for the rehearsal of a policy that need not be staged. It has only the policy's own slot, and the limits
+    /// that will apply when the policy decides.
     pub fn with_candidate(&self, policy: Digest, row: &PolicyRow) -> Self {
         let mut copy = self.copy_for(row.slot);
+        copy.meta.settings.copy_limits(&self.latest_settings());
         copy.policies.entry(policy).or_insert_with(|| row.clone());
         copy
     }
@@ -397,6 +402,7 @@ impl State {
             return Ok(reply);
         }
 
+        self.slot_mut(slot).row.forget_rollback_of(policy);
         self.schedule(
             slot,
             ScheduledActivation { emergency, ..ScheduledActivation::activation(round, policy) },
@@ -416,7 +422,13 @@ impl State {
         self.policy_change(subject, PolicyChangeKind::Cancellation, cancelled.policy, to)
     }
 
-    fn schedule(&mut self, slot: Slot, scheduled: ScheduledActivation, by: Option<AuthMethod>, effects: &mut Effects) {
+    pub(crate) fn schedule(
+        &mut self,
+        slot: Slot,
+        scheduled: ScheduledActivation,
+        by: Option<AuthMethod>,
+        effects: &mut Effects,
+    ) {
         let forgets_replaced_rollback = self.has(Feature::OneStepRollback);
         let row = &mut self.slot_mut(slot).row;
         let cancelled = row.scheduled.replace(scheduled);
@@ -441,127 +453,12 @@ impl State {
             detail: if scheduled.emergency { EMERGENCY.into() } else { String::new() },
         });
     }
-
-    /// Counts the slot's fault in `round`, if any. After too many faults it schedules the previous policy, unless there
-    /// is a [`RollbackObstacle`].
-    pub(crate) fn count_fault(&mut self, slot: Slot, round: RoundId, fault: Option<&Fault>, effects: &mut Effects) {
-        let max_faults = self.meta.settings.return_faults;
-        let leader = self.meta.leader.filter(|_| self.has(Feature::DeadlineLeaders));
-        let limit = fault.and_then(|fault| self.lowered_limit(slot, fault.kind));
-        let continues_series = fault.is_some() && self.has(Feature::FaultSeries);
-
-        let obstacle = fault.and_then(|_| self.rollback_obstacle(slot));
-        let target = if self.has(Feature::SafeDefaults) {
-            self.slot(slot).row.rollback_target()
-        } else {
-            self.legacy_rollback_target(slot)
-        };
-
-        let row = &mut self.slot_mut(slot).row;
-        let before = row.clone();
-        row.faults_in_a_row = continues_series.then(|| before.faults_in_a_row.unwrap_or(0).saturating_add(1));
-        row.limiting_setting = limit.map(String::from);
-        row.faults.retain(|at| round.since(*at) < FAULT_WINDOW_ROUNDS);
-
-        let Some(fault) = fault else {
-            row.note_memory_update();
-            row.deadline_faults = 0;
-            row.deadline_leaders = None;
-            if *row != before {
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            }
-            return;
-        };
-
-        row.faults_total = row.faults_total.saturating_add(1);
-        let mut detail = fault.to_string();
-        if let Some(limit) = limit {
-            // Exceeding a lowered time limit still counts towards a rollback, because the policy may be too slow
-            // anyway.
-            let effect = if fault.kind.is_deterministic() { "the policy stays active, because " } else { "" };
-            detail = format!("{detail}; {effect}{limit} was lowered");
-        }
-
-        if fault.kind.is_deterministic() {
-            // A fault that a lowered limit causes does not count towards a rollback.
-            if limit.is_none() {
-                row.faults.push(round);
-            }
-            row.deadline_faults = 0;
-            row.deadline_leaders = None;
-        } else if fault.kind == FaultKind::Deadline {
-            row.deadline_faults = row.deadline_faults.saturating_add(1);
-            if let Some(leader) = leader {
-                let leaders = row.deadline_leaders.get_or_insert(DeadlineLeaders { first: leader, others: false });
-                leaders.others |= leaders.first != leader;
-            }
-            if row.deadline_faults >= DEADLINE_FAULTS {
-                detail = format!("{} times in a row: {detail}", row.deadline_faults);
-            }
-        }
-
-        // A scheduled automatic rollback stays, and so does an operator's activation that replaces the policy in time.
-        let replaced = row.scheduled.is_some_and(|s| s.is_rollback || s.round <= round.plus(NOTICE_ROUNDS));
-        let is_over_limit = row.has_failed_too_often(max_faults) && !replaced;
-        let must_roll_back = is_over_limit && obstacle.is_none();
-        if must_roll_back {
-            row.faults.clear();
-        }
-        if let Some(obstacle) = obstacle.filter(|_| is_over_limit && limit.is_none()) {
-            detail = format!("{detail}; the policy stays active, because {obstacle}");
-        }
-
-        let policy = row.active;
-        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-        self.note_failure(slot, Some(fault.kind), must_roll_back, effects);
-        effects.events.push(ClusterEvent::Policy {
-            slot,
-            policy,
-            kind: PolicyEventKind::Fault,
-            round,
-            detail: detail.clone(),
-        });
-
-        if must_roll_back {
-            let from = round.plus(NOTICE_ROUNDS);
-            let subject = ChangeSubject::Policy(slot, PolicyStep::Returned(from));
-            let change = self.policy_change(subject, PolicyChangeKind::AutomaticRollback, policy, target);
-            effects.add_change(ChangeLogEntry { reason: detail, ..change });
-            self.schedule(
-                slot,
-                ScheduledActivation { policy: target, round: from, is_rollback: true, emergency: false },
-                None,
-                effects,
-            );
-        }
-    }
 }
 
 impl SlotRow {
     /// The policy that is scheduled, or else active.
     pub fn target(&self) -> Option<Digest> {
         self.scheduled.map_or(self.active, |scheduled| scheduled.policy)
-    }
-
-    /// Whether the active policy has enough faults for an automatic rollback.
-    pub(crate) fn has_failed_too_often(&self, max_faults: u64) -> bool {
-        self.faults.len() as u64 >= max_faults || self.is_too_slow()
-    }
-
-    /// Whether the policy exceeded its time limit often enough for a rollback. If only one leader saw these faults,
-    /// more of them are needed, because that machine may be slow.
-    fn is_too_slow(&self) -> bool {
-        self.deadline_leaders.is_some_and(|leaders| {
-            let max_faults = if leaders.others { DEADLINE_FAULTS } else { DEADLINE_FAULTS_ALONE };
-            self.deadline_faults >= max_faults
-        })
-    }
-
-    /// Whether a leader should transfer leadership, to distinguish a slow policy from a slow leader. Only the leader
-    /// that saw all faults does so. The next leader must first run the policy itself.
-    pub fn wants_other_leader(&self, leader: &NodeId) -> bool {
-        let saw_all = |leaders: DeadlineLeaders| leaders.first == *leader && !leaders.others;
-        self.deadline_leaders.is_some_and(saw_all) && self.deadline_faults >= DEADLINE_FAULTS
     }
 
     /// All policies that the slot refers to. The same policy may occur twice.

@@ -6,6 +6,7 @@
 
 mod answers;
 pub mod ban;
+pub mod deductions;
 pub mod exceptions;
 pub mod grounds;
 pub mod guardrails;

@@ -324,8 +324,7 @@ pub fn write_follow_request(cluster: &str, wanted: &Wanted) -> pb::FollowRequest
         Wanted::After(after) => (after.0, None),
         Wanted::Only(records) => (0, Some(encode(&limit_ranges(records)))),
     };
-    // Validators of 0.15.0 read `takes_withheld`, here and in a fetch. Without it, they leave out records.
-    pb::FollowRequest { cluster: cluster.into(), after, takes_withheld: true, wanted }
+    pb::FollowRequest { cluster: cluster.into(), after, wanted }
 }
 
 pub fn read_follow_request(from: &pb::FollowRequest) -> Result<Wanted, Malformed> {
@@ -367,7 +366,7 @@ pub fn read_sealed_part(from: pb::SealedPart) -> Result<SealedPart, Malformed> {
 
 /// Writes a request for one record.
 pub fn write_fetch_request(cluster: &str, digest: Digest, wait_ms: u64) -> pb::FetchRequest {
-    pb::FetchRequest { cluster: cluster.into(), digest: digest.0.to_vec(), wait_ms, takes_withheld: true }
+    pb::FetchRequest { cluster: cluster.into(), digest: digest.0.to_vec(), wait_ms }
 }
 
 /// Reads the digest in a request for one record.
@@ -420,12 +419,6 @@ pub fn record_with_shared_proofs(batch: &SealedBatch, proofs: &Proofs, index: u3
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_node_says_that_it_takes_refused_records_without_their_bodies() {
-        assert!(write_follow_request("lab", &Wanted::After(LogIndex(1))).takes_withheld);
-        assert!(write_fetch_request("lab", Digest([1; 32]), 0).takes_withheld);
-    }
 
     #[test]
     fn an_answer_without_a_record_must_say_what_was_not_searched() {

@@ -119,15 +119,6 @@ async fn a_close_must_name_the_last_payout_and_only_a_wrong_name_reveals_it() {
 }
 
 #[tokio::test]
-async fn during_an_upgrade_the_last_payout_is_optional_but_never_ignored() {
-    let rig = Rig::during_upgrade().await;
-    assert_eq!(column(&preview(&rig, json!({ "name": "a" })).await["warnings"], "code"), json!(["empty"]));
-    close(&rig, json!({ "name": "a", "after": null })).await.ok();
-    assert_eq!(close(&rig, json!({ "name": "c", "after": "b" })).await.code(), "after_unknown");
-    close(&rig, json!({ "name": "b", "after": "a" })).await.ok();
-}
-
-#[tokio::test]
 async fn payouts_and_their_rows_have_pages_and_a_file() {
     let rig = rig().await;
     for name in ["a", "b", "c"] {

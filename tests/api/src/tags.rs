@@ -1,6 +1,5 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::Feature;
 use kernel::operator::names::OperatorRole;
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
@@ -220,16 +219,6 @@ async fn a_revocation_does_not_end_an_operator_that_its_preview_lacked() {
     assert_eq!(stale.code(), "changed");
     let current = ask(&rig, "DELETE", "/v1/operators/ada", ("if-match", &tag(&stale)), &json!({})).await;
     assert_eq!(current.json()["changed"], 2);
-}
-
-#[tokio::test]
-async fn the_page_accepts_a_tag_once_the_upgrade_is_complete() {
-    let rig = Rig::during_upgrade().await;
-    let (read, body) = (tag(&rig.get("/v1/page").await), json!({ "notice": "slow" }));
-    assert_eq!(ask(&rig, "PUT", "/v1/page", ("if-match", &read), &body).await.code(), "bad_if_match");
-
-    rig.raise_level(Feature::SafeDefaults.level()).await;
-    assert_eq!(ask(&rig, "PUT", "/v1/page", ("if-match", &read), &body).await.status, StatusCode::OK);
 }
 
 #[tokio::test]

@@ -111,22 +111,62 @@ fn a_dry_run_a_missing_answer_and_one_bad_section_change_nothing() {
         "ban: 5 → 40",
         "1 newly refused",
         "a check cannot be tried on the past",
+        "note: check: it has no effect, because checks are off",
         "nothing was changed",
     ];
-    assert_result(apply(&site, &format!("{REWARD}{BAN}{others}"), &["--dry-run"]), 0, &lines);
+    let all = format!("{REWARD}{BAN}{others}");
+    assert_result(apply(&site, &all, &["--dry-run"]), 1, &["concern: signing: "]);
+    assert_result(apply(&site, &all, &["--dry-run", "--accept-warnings"]), 0, &lines);
 
     assert_result(apply(&site, REWARD, &[]), 2, &["no terminal", "Apply the file"]);
     let unpaid = "[policy.reward]\ncomponent = 'builtin:work-share'\n";
-    let lines = ["removes ", "points_per_round", "warning: reward: ", "would pay nobody", "despite the warning?"];
-    assert_result(apply(&site, unpaid, &[]), 2, &lines);
+    let lines = ["removes ", "points_per_round", "concern: reward: ", "would pay nobody", "--accept-warnings"];
+    assert_result(apply(&site, &format!("{unpaid}{BAN}"), &["--yes"]), 1, &lines);
+    let foreign = format!("{REWARD}[ban]\nconfig = {{ ban = 40 }}\n");
+    assert_result(apply(&site, &foreign, &["--yes"]), 1, &["policies.toml:3", "did you mean [policy.ban]?"]);
 
     let misspelt = format!("{REWARD}[policy.ban]\nconfig = {{ bann = 40 }}\n");
     let lines = ["policies.toml, [policy.ban]", "bann", "without `component` means builtin:ban-strikes"];
     assert_result(apply(&site, &misspelt, &["--yes"]), 1, &lines);
 
     let own_config = format!("{}[policy.reward]\nconfig = {{ points_per_round = 10 }}\n", site.config());
-    assert_result(apply(&site, &own_config, &["--check"]), 0, &["reward   unchanged"]);
+    assert_result(apply(&site, &own_config, &["--check"]), 0, &["reward   unchanged", "not compared", "node.role"]);
     assert_eq!(steps(&site), before);
+}
+
+#[test]
+fn a_setting_that_differs_stops_the_file_until_its_command_has_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    let before = steps(&site);
+
+    // The policy pays more than the cluster's present limit allows.
+    let limit = "[guardrails]\npoints_member = 5_000\n";
+    let file = format!("{limit}{}", REWARD.replace("12", "5000"));
+    let command = "cluster set guardrails.points_member 5000";
+    assert_result(apply(&site, &file, &["--yes"]), 1, &[&format!("`pingward {command}`"), "points: "]);
+    let only_the_limit = format!("{limit}{}", REWARD.replace("12", "10"));
+    assert_result(apply(&site, &only_the_limit, &["--yes"]), 1, &["reward   unchanged", command]);
+    assert_result(apply(&site, &only_the_limit, &["--check"]), 1, &["in: guardrails.points_member"]);
+    assert_eq!(steps(&site), before);
+
+    site.run_ok(&[command.split(' ').collect(), vec!["--yes"]].concat());
+    assert_result(apply(&site, &only_the_limit, &["--check"]), 0, &[]);
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
+}
+
+#[test]
+fn a_preview_gives_past_rounds_the_limits_that_will_apply() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 1);
+    let file = REWARD.replace("12", "5000");
+    assert_result(apply(&site, &file, &["--dry-run"]), 1, &["concern: reward: ", "guardrails.points_member"]);
+
+    site.run_ok(&["cluster", "set", "guardrails.points_member", "5000", "--yes"]);
+    let (code, text) = apply(&site, &file, &["--dry-run"]);
+    assert!(code == 0 && text.contains(" past round") && !text.contains("fail"), "{text}");
 }
 
 #[test]
@@ -206,32 +246,31 @@ fn approvers_sign_one_build_and_labels_keep_later_builds_from_changing_anything(
     assert!(commands[1].contains(slot(&site, "ban")["active"]["digest"].as_str().unwrap()));
 
     assert_result(apply(&site, &file, &[]), 0, &["ban      unchanged", "by its label `revision`"]);
-    assert_result(apply(&site, BAN, &[]), 0, &["ban      unchanged", "by its name"]);
-    assert_result(apply(&site, &BAN.replace("40", "41"), &["--check"]), 1, &["ban      differs"]);
+    // The active component has the name and the config of this built-in policy, but no release has shipped it.
+    assert_result(apply(&site, BAN, &["--check"]), 1, &["ban      differs"]);
+    assert_result(apply(&site, &file.replace("40", "41"), &["--check"]), 1, &["ban      differs"]);
     write_build(&site, "second", "c");
     assert_result(apply(&site, &file, &["--check"]), 1, &["ban      differs"]);
 }
 
 #[test]
-fn a_policy_that_was_replaced_after_faults_returns_only_by_hand() {
+fn a_new_build_of_the_same_sources_does_not_undo_a_rollback() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");
-    let _followers = start_followers(&site, folder.path(), 1);
-
-    // These are more points than the guardrails allow, which is a fault.
-    site.run_ok(&["policy", "stage", "reward", "--policy-config", "points_per_round = 5000", "--activate", "--yes"]);
-    let digest = until("the automatic rollback", || {
-        let reward = slot(&site, "reward");
-        let failure = reward["failures"].as_array()?.iter().find(|failure| failure["replaced"] == true)?;
-        reward["scheduled"].is_null().then(|| failure["digest"].as_str().unwrap().to_owned())
-    });
+    wait_for_round(&site.api, 1);
+    let file = BAN.replace("builtin:ban-strikes", "rule.wasm");
+    write_build(&site, "first", "a");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
+    site.run_ok(&["policy", "rollback", "ban"]);
+    until("the rollback", || slot(&site, "ban")["scheduled"].is_null().then_some(()));
 
     let before = steps(&site);
-    let file = format!("{}{BAN}", REWARD.replace("12", "5000"));
-    let hint = format!("`pingward policy activate {digest}`");
-    assert_result(apply(&site, &file, &["--yes"]), 1, &["was replaced automatically", &hint]);
+    write_build(&site, "first", "b");
+    assert_result(apply(&site, &format!("{REWARD}{file}"), &["--yes"]), 1, &["has rolled this policy back"]);
     assert_eq!(steps(&site), before);
-    site.run_ok(&["policy", "activate", &digest, "--yes"]);
+
+    write_build(&site, "corrected", "c");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
 }
 
 #[test]

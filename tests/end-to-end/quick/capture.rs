@@ -146,7 +146,7 @@ fn random_bytes_differ_between_rounds_and_every_tool_repeats_them() {
 fn fault_names_its_capture_command_and_is_reproduced_by_the_case() {
     let folder = tempfile::tempdir().unwrap();
     // The fault limit is high, so that the failing policy is not replaced during the test.
-    let good = "[policy_limits]\nreturn_faults = 10\n[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n";
+    let good = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n";
     let site = Site::of_super(folder.path(), "super-1", 1_000, good);
     let process = site.start();
     let _followers: Vec<_> =

@@ -66,8 +66,8 @@ fn commands_warn_about_a_request_that_failed() {
         ("claim --key ../home/node.key", "GET /v1/nodes/", 2, "no payout will pay for them"),
         ("cluster set guardrails.probation_rounds 7", "/preview", 2, "cannot be checked"),
         ("cluster set guardrails.probation_rounds 7 --yes", "/preview", 0, "were not checked"),
-        (&activate, "/warnings", 2, "cannot be checked"),
-        (&format!("{activate} --yes"), "/warnings", 0, "were not checked"),
+        (&format!("{activate} --yes"), "/warnings", 1, "the policy was not tried"),
+        (&format!("{activate} --accept-warnings"), "/warnings", 0, "the policy was not tried"),
     ] {
         let line = format!("{command} --api {} --token-file data/admin.token", start_proxy(&site.api, broken));
         let output = run_with_leader(&site.folder, &line.split(' ').collect::<Vec<_>>());

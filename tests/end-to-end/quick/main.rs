@@ -27,7 +27,6 @@ mod damage;
 mod decisions;
 mod demo;
 mod demo_screen;
-mod entrances;
 mod events;
 mod explain;
 mod failed_reads;

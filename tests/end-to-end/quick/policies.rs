@@ -1,8 +1,7 @@
 //! Policies in a running cluster: changes at a round boundary, rejections with a reason, and containment of faults.
 
 use cluster::kit::ban_policy::{
-    active_digest, check_replacements, confirm_policy, misbehave, policy_config, policy_of_round, set_policy,
-    swap_policy,
+    active_digest, check_faults, confirm_policy, misbehave, policy_config, policy_of_round, set_policy, swap_policy,
 };
 use cluster::kit::{
     Site, assert_accounts_balance, find_member, get, last_round, repository_file, request, run_err, run_ok,
@@ -82,8 +81,8 @@ fn rejected_policy_keeps_the_active_one_and_logs_the_reason() {
 }
 
 #[test]
-fn failing_policy_is_replaced_by_the_previous_one() {
-    check_replacements(&[("panic", "trap", "the rule fell over member 3")]);
+fn failing_policy_does_no_harm_until_it_is_rolled_back() {
+    check_faults(&[("panic", "trap", "the rule fell over member 3")]);
 }
 
 #[test]

@@ -38,9 +38,10 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         // No command ends it: the owners must repair their nodes.
         LargeOutage => return None,
         // These are about policies, config files, checks, history, credentials and notifications.
-        MovesHeld | PolicyCannotRun | PolicyFailing | PolicyUnapproved | PayStopped | ConfigNotApplied
-        | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree | ChecksExcused | CheckFaults | PoolEmpty
-        | PoolOld | HistoryShort | CertificateExpiring | HookFailing | TokenExpiring | ChangesLost => return None,
+        MovesHeld | PolicyCannotRun | PolicyFailing | PolicyFuelHigh | LargeDeductions | PolicyUnapproved
+        | PayStopped | ConfigNotApplied | ConfigNotLoaded | CheckMissing | ChecksVoid | ChecksDisagree
+        | ChecksExcused | CheckFaults | PoolEmpty | PoolOld | HistoryShort | CertificateExpiring | HookFailing
+        | TokenExpiring | ChangesLost => return None,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Tests of policies that need many followers, many rounds or much compiling.
 
-use cluster::kit::ban_policy::{active_digest, check_replacements, policy_config, policy_of_round, set_policy};
+use cluster::kit::ban_policy::{active_digest, check_faults, policy_config, policy_of_round, set_policy};
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
     Process, Site, get, get_round, last_round, program, repository_file, run_err, start_demo, start_followers,
@@ -114,14 +114,14 @@ mod long {
     }
 
     #[test]
-    fn every_other_kind_of_fault_brings_the_previous_policy_back() {
-        check_replacements(&[
+    fn no_other_kind_of_fault_does_harm_until_the_rollback() {
+        check_faults(&[
             ("loop", "fuel", "fuel"),
             ("grow", "memory", "memory"),
             ("recurse", "stack", "stack"),
             ("refuse", "refused", "it does not want to"),
         ]);
         // The policy fails only in a cluster's first 100 rounds.
-        check_replacements(&[("log", "log", "log"), ("length", "length", "memory"), ("huge", "output", "bytes")]);
+        check_faults(&[("log", "log", "log"), ("length", "length", "memory"), ("huge", "output", "bytes")]);
     }
 }

@@ -6,15 +6,16 @@ use std::process::Command;
 use cluster::kit::formats::{assert_audit_confirms, assert_supers_agree, wait_for_level};
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Site, find_member, get, program, run_err, seal_record, try_get, until, wait_for_rounds, wait_until_paid,
+    Site, find_member, get, program, seal_record, try_get, until, wait_for_rounds, wait_until_paid,
     wait_until_paid_again,
 };
-use kernel::{Feature, FeatureLevel};
+use kernel::FeatureLevel;
 
 use crate::lab::{Lab, feature_level, spawn};
 
 const FOLLOWERS: [&str; 2] = ["old", "new"];
-const NEW_SETTING: [&str; 5] = ["cluster", "set", "cluster.admission", "local", "--yes"];
+/// The reward policy of a new cluster.
+const POLICIES: &str = "[policy.reward]\ncomponent = 'builtin:reward-flat'\nconfig = { points_per_round = 10 }\n";
 
 pub fn upgrade(mut lab: Lab) {
     let (old, new) = (lab.old.clone(), program());
@@ -30,7 +31,7 @@ pub fn upgrade(mut lab: Lab) {
 
     for at in [2, 0] {
         restart_super(&mut lab, at, &new);
-        assert_old_rules_apply(&lab, at);
+        assert_eq!(feature_level(&lab.supers[at]), lab.old_level);
     }
     seal_record(&lab.validator, "new validator, mixed supers");
 
@@ -40,7 +41,7 @@ pub fn upgrade(mut lab: Lab) {
 
     restart_super(&mut lab, 1, &new);
     wait_for_level(&first.api, FeatureLevel::NEWEST);
-    first.run_ok(&NEW_SETTING);
+    assert_commands_work(&new, &first);
     seal_record(&lab.validator, "new validator, new supers");
     wait_for_points(&first.api);
     pay_the_old_follower(&first, &lab.follower);
@@ -56,8 +57,9 @@ pub fn upgrade(mut lab: Lab) {
 
 /// The commands of each release read a super of the other.
 fn assert_commands_work(program: &Path, site: &Site) {
-    let lines = ["status", "nodes", "nodes old", "rounds", "changes", "policy list", "explain old", "cluster members"];
-    for line in lines {
+    std::fs::write(site.folder.join("policies.toml"), POLICIES).unwrap();
+    let lines = ["status", "nodes", "nodes old", "rounds", "changes", "rewards", "explain old", "cluster members"];
+    for line in lines.into_iter().chain(["policy list", "policy apply policies.toml --check"]) {
         let output = Command::new(program).args(line.split(' ')).current_dir(&site.folder).output().unwrap();
         assert!(output.status.success(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
     }
@@ -75,17 +77,6 @@ fn restart_super(lab: &mut Lab, at: usize, with: &Path) {
     until("the restarted super", || try_get(&site.api, "/readyz"));
     wait_for_rounds(&site.api, 3);
     wait_for_points(&site.api);
-}
-
-fn assert_old_rules_apply(lab: &Lab, upgraded: usize) {
-    let site = &lab.supers[upgraded];
-    assert_eq!(feature_level(site), lab.old_level);
-
-    if !lab.old_level.has(Feature::SafeDefaults) {
-        // The words of the refusal depend on the leader's release.
-        let error = run_err(&site.folder, &NEW_SETTING).1;
-        assert!(error.contains("cluster.admission") && error.contains("[bad_setting]"), "{error}");
-    }
 }
 
 /// The owner of the follower `old` uses the new command line, and is also paid for the rounds before the upgrade.

@@ -52,6 +52,10 @@ async fn swap(node: &Node, slot: Slot, source: &PolicySource) -> Result<Proposal
         .await
 }
 
+async fn operate(node: &Node, operation: Operation) -> Reply {
+    decide(&group(node), operation).await.unwrap()
+}
+
 /// One super's disk and settings, which outlive its node, and a folder for the nodes' files.
 struct Lab {
     dir: TempDir,
@@ -332,7 +336,7 @@ async fn a_policy_change_drops_no_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_policy_that_fails_three_times_is_replaced_automatically() {
+async fn a_policy_that_keeps_failing_stays_until_it_is_rolled_back() {
     let lab = Lab::new();
     let super_1 = lab.start().await;
     let followers = lab.followers(2, &super_1).await;
@@ -346,10 +350,10 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
     };
     let outcome = swap(&super_1, Slot::Reward, &source).await.unwrap();
     let ProposalResult::Scheduled(Scheduled { policy, first_round, .. }) = outcome else { panic!("{outcome:?}") };
-    until(&super_1, "the automatic rollback", |state| {
-        (state.meta.settled >= first_round && state.active(Slot::Reward)?.0 == before).then_some(())
-    })
-    .await;
+    until(&super_1, "six faults", |state| (state.slot(Slot::Reward).row.faults.len() >= 6).then_some(())).await;
+    assert_eq!(group(&super_1).read(|state| state.slot(Slot::Reward).row.target()), Some(policy));
+    operate(&super_1, Operation::Rollback(Slot::Reward)).await;
+    until(&super_1, "the rollback", |state| (state.active(Slot::Reward)?.0 == before).then_some(())).await;
 
     let context = super_1.context();
     let store = &context.part::<SuperPart>().unwrap().store;
@@ -361,7 +365,7 @@ async fn a_policy_that_fails_three_times_is_replaced_automatically() {
             record.slots.iter().any(|slot| slot.policy == Some(policy) && slot.fault.is_some())
         })
         .collect();
-    assert!(failed.len() >= 3, "{failed:?}");
+    assert!(failed.len() >= 6, "{failed:?}");
 
     let earned_before = group(&super_1).read(|state| earned(state, followers[0].context().node));
     all_earn(&super_1, &followers, earned_before).await;

@@ -16,7 +16,6 @@ const SENTENCES: [&str; 6] = ["detail", "hint", "message", "summary", "summary()
 const ALLOWED: &[(&str, &str)] = &[
     ("cli/src/commands/author/backtest/report/sections.rs", "the units of a number"),
     ("cli/src/commands/operator/nodes/verify.rs", "PEM"),
-    ("cli/src/commands/operator/policy/switches.rs", "release 0.15.0"),
     ("cli/src/commands/pool/haproxy.rs", "HAProxy"),
     ("commands/src/client/response.rs", "serde, in a node of an earlier release"),
     ("commands/src/entry.rs", "clap"),

@@ -48,6 +48,7 @@ actions! {
     DeclarePublic Any "--declare-public" "field declare_public";
     Force Any "--force" "?force=true";
     ForNode Any "--node {node}" "";
+    FromRound Any "--from {round}" "?first_round=ROUND";
     ForOwner Any "--owner {key}" "?owner=KEY";
     OwnerKey Any "--owner-key {file}" "";
     ReadLocal Any "--read local" "?read=local";
@@ -162,8 +163,9 @@ actions! {
     // The cures of alerts.
     AcceptRecordLoss Any "record accept-loss --reason {text}" "POST /v1/records/accept-loss";
     BackUpOwnState ThisNode "cluster backup {file} --read local" "GET /v1/cluster/backup?read=local";
-    ConfirmConcerns Any "policy activate {policy} --yes" "POST /v1/policies/activate";
+    ConfirmConcerns Any "policy activate {policy} --accept-warnings" "POST /v1/policies/activate";
     ConfirmTimeJump Any "cluster time confirm" "POST /v1/cluster/time/confirm";
+    GiveBackDeductions Any "compensate --policy {policy} --from {round}" "GET /v1/deductions, POST /v1/compensations";
     GroupPageByLabel Any "cluster page --group-by {label}" "PUT /v1/page";
     ImportRecordFile Validator "record import {file}" "POST /v1/records/import";
     LengthenRounds Any "cluster set round.interval_ms {duration}" "PUT /v1/settings";

@@ -253,10 +253,6 @@ codes! {
     OtherTerms "other_terms" 409 "the name is taken by a request with other terms",
         "an earlier request has the same name and other terms: this request had no effect",
         "use another name, or repeat the earlier request unchanged";
-    // The commands of 0.15.0 repeat a change whose answer was lost only if the node lists this code.
-    KeysUnsupported "keys_unsupported" 503 "the cluster does not support Idempotency-Key yet",
-        "no super of this release gives this answer",
-        "upgrade all supers";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
         "wait until the node has earned enough, and claim at least that amount";

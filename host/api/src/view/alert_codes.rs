@@ -66,7 +66,9 @@ alert_codes! {
     MovesHeld = "moves_held", Cluster;
     PolicyCannotRun = "policy_cannot_run", Cluster;
     PolicyFailing = "policy_failing", Cluster;
+    PolicyFuelHigh = "policy_fuel_high", Cluster;
     PayStopped = "pay_stopped", Cluster;
+    LargeDeductions = "large_deductions", Cluster;
     PolicyUnapproved = "policy_unapproved", Cluster;
     ConfigNotApplied = "config_not_applied", Cluster;
     ConfigNotLoaded = "config_not_loaded", EachSuper;

@@ -374,8 +374,7 @@ pub enum Topic {
 /// Sentences about one subject.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Paragraph {
-    /// What it is about. Supers before release 0.16.0 do not send this.
-    #[serde(default)]
+    /// What it is about.
     pub kind: Topic,
     /// The subject.
     pub title: String,

@@ -30,6 +30,9 @@ pub struct RewardView {
     pub paid_out: i64,
     /// Total of penalties ever paid.
     pub penalties: i64,
+    /// Total of points that reward policies have taken, from feature level 16 on. A compensation does not lower it.
+    #[serde(default)]
+    pub deductions: i64,
 }
 
 impl RewardView {
@@ -44,6 +47,7 @@ impl RewardView {
             claimed_to_wallets: member.claimed().0,
             paid_out: member.paid_out().0,
             penalties: member.hot.penalties.0,
+            deductions: member.hot.deductions.0,
         }
     }
 }

@@ -1,16 +1,18 @@
 //! Policies as JSON.
 
+mod failure;
+
 use config::builtin;
-use kernel::base::format::format_utc;
 use kernel::checks::exchange::Transport;
 use kernel::policies::interface::{Fault, FaultKind, Slot};
 use kernel::policies::memory::handover::{Handover, Switch};
-use kernel::policies::{IncomingMemory, PolicyFailure, PolicyRow, ScheduledActivation};
+use kernel::policies::{IncomingMemory, PolicyRow, ScheduledActivation};
 use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+pub use self::failure::{FailureView, FaultyRounds, PreviousPolicy};
 use super::{ApprovalsView, Difference, HandoverView, MemoriesView, PolicyAbout, non_empty};
 use crate::kinds::{PolicyState, Readiness};
 use crate::typed::Typed;
@@ -141,8 +143,7 @@ pub struct SlotView {
     pub shadow: Option<PolicyView>,
     /// The next change of the active policy; null if there is none.
     pub scheduled: Option<ScheduledView>,
-    /// Deterministic faults within the last ten rounds. After `policy_limits.return_faults` of them, the cluster
-    /// reverts to the previous policy if that is safe; see `stays_because` in `failures`.
+    /// Deterministic faults within the last ten rounds.
     pub faults: Vec<SlotFault>,
     /// The latest fault of each policy and kind, oldest first. An operator's activation or rollback empties the list.
     pub failures: Vec<FailureView>,
@@ -193,6 +194,9 @@ pub struct PolicyView {
     pub state: Typed<PolicyState>,
     /// Whether its component is built into this release.
     pub builtin: bool,
+    /// Whether an operator has rolled it back or cancelled its activation, and nobody has activated it since.
+    #[serde(default)]
+    pub rolled_back: bool,
     /// Whether each super has compiled and self-tested the policy.
     pub replicas: Vec<ReplicaView>,
     /// The same for validators; only in the signing slot, where a quorum must be ready before activation.
@@ -284,116 +288,6 @@ pub struct SlotFault {
     pub message: Option<String>,
 }
 
-/// The latest fault of one kind that a policy has had.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct FailureView {
-    /// Digest of the policy.
-    #[schema(value_type = String)]
-    pub digest: Typed<Digest>,
-    /// The policy's name, from its own description.
-    pub name: Option<String>,
-    /// The round in which it failed; for a signing policy, the last round that was settled before.
-    pub round: u64,
-    /// When that round was settled, ms since 1970.
-    pub time_ms: u64,
-    /// Kind of the fault, as in `GET /v1/rounds/{round}`; null for a signing policy.
-    #[schema(value_type = Option<String>)]
-    pub kind: Option<Typed<FaultKind>>,
-    /// Description of the fault; null if the round is no longer stored.
-    pub message: Option<String>,
-    /// Whether the cluster has replaced the policy automatically for such faults, or is about to.
-    pub replaced: bool,
-    /// Why no automatic rollback can replace the policy, whose faulty rounds then decide nothing. Null if one can, if the
-    /// policy is no longer active, and for a signing policy, which always stays.
-    pub stays_because: Option<String>,
-}
-
-impl FailureView {
-    /// Describes a failure. The message comes from `rounds`.
-    pub fn of(slot: Slot, failure: &PolicyFailure, state: &State, rounds: &[RoundRecord]) -> Self {
-        let message = if slot == Slot::Signing {
-            Some(
-                "a record was refused with `policy_fault`; `pingward policy stage signing --dry-run` shows the fault"
-                    .into(),
-            )
-        } else {
-            stored_fault(slot, failure.round, rounds).map(|fault| fault.message.clone())
-        };
-
-        let is_active = state.slot(slot).row.active == Some(failure.policy);
-        let may_stay = is_active && !failure.caused_rollback && slot != Slot::Signing;
-
-        Self {
-            digest: failure.policy.into(),
-            name: non_empty(&failure.name),
-            round: failure.round.0,
-            time_ms: failure.time_ms,
-            kind: failure.kind.map(Into::into),
-            message,
-            replaced: failure.caused_rollback,
-            stays_because: state.rollback_obstacle(slot).filter(|_| may_stay).map(|obstacle| obstacle.to_string()),
-        }
-    }
-
-    /// Whether the policy will fail again with the same inputs. Other faults may come from a busy machine.
-    pub fn is_deterministic(&self) -> bool {
-        self.kind.as_ref().and_then(Typed::known).is_none_or(FaultKind::is_deterministic)
-    }
-
-    /// Which policy failed, when and why, and what follows from it, in one line for messages.
-    pub fn summary(&self, slot: Slot) -> String {
-        let mut summary = self.headline(slot);
-        if let Some(message) = &self.message {
-            summary += &format!(": {message}");
-        }
-        if let Some(obstacle) = &self.stays_because {
-            let effect = match slot {
-                Slot::Reward => "Its faulty rounds decide nothing and pay nobody",
-                Slot::Ban | Slot::Signing => "Its faulty rounds decide nothing",
-                Slot::Check => "Its faulty checks decide nothing",
-            };
-            summary += &format!("; it stays active, because {obstacle}. {effect}");
-        }
-        summary
-    }
-
-    /// The beginning of the summary, which does not depend on the stored rounds.
-    pub fn headline(&self, slot: Slot) -> String {
-        let digits: String = self.digest.trim_start_matches("sha256:").chars().take(8).collect();
-        let name = self.name.as_deref().unwrap_or("without a name");
-        let round = self.round;
-        let time = format_utc(self.time_ms);
-        let replaced = if self.replaced { " and was replaced automatically" } else { "" };
-        let kind = self.kind.as_ref().map(|kind| format!(", with a fault of the kind `{kind}`")).unwrap_or_default();
-
-        format!("the {slot} policy {name} ({digits}) failed in round {round} ({time}){replaced}{kind}")
-    }
-
-    /// What an operator can do about it.
-    pub fn hint(&self, slot: Slot) -> String {
-        let limits = self.kind.as_ref().and_then(Typed::known).into_iter().flat_map(FaultKind::limits);
-        let raise: String = limits.map(|limit| format!("raise {limit}, ")).collect();
-        let stays = self.stays_because.is_some();
-        let last = if self.replaced {
-            "keep the active one".to_owned()
-        } else if stays {
-            "correct its input, such as a label".to_owned()
-        } else {
-            format!("run `pingward policy rollback {slot}`")
-        };
-        let pay = if stays && slot == Slot::Reward {
-            " Then find the unpaid rounds with `pingward rounds`, and pay for them with `pingward compensate FILE`."
-        } else {
-            ""
-        };
-
-        format!(
-            "`pingward policy list` shows the fault; {raise}correct the policy, or {last}.{pay} Any activation clears \
-             this report, also that of the active policy"
-        )
-    }
-}
-
 /// A scheduled change of a slot's active policy.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ScheduledView {
@@ -406,7 +300,7 @@ pub struct ScheduledView {
     pub round: u64,
     /// Estimated start of that round, ms since 1970. It moves if the length of rounds changes.
     pub from_ms: u64,
-    /// Whether the cluster reverts to it automatically, because the active policy failed too often.
+    /// Whether the cluster reverts to it automatically, which happens only below feature level 16.
     pub returned: bool,
     /// Whether it was activated without the notice period of the settings.
     pub emergency: bool,
@@ -429,6 +323,11 @@ impl ScheduledView {
 }
 
 impl SlotView {
+    /// The policy to which a rollback would return, once no activation is scheduled.
+    pub fn rollback_target(&self) -> Option<&PolicyView> {
+        self.previous.as_ref().filter(|_| !self.rolled_back)
+    }
+
     fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -458,6 +357,13 @@ impl SlotView {
 }
 
 impl PolicyView {
+    /// Whether its component is one that a release has shipped under this name. The policy's own name proves nothing,
+    /// unless a super of a later release vouches for the component.
+    pub fn is_builtin(&self, name: &str) -> bool {
+        self.component.known().is_some_and(|component| builtin::is_any_version(name, &component))
+            || self.builtin && self.name.as_deref() == Some(name)
+    }
+
     /// `None` without a digest, or if the state lacks the policy.
     fn find(digest: Option<Digest>, place: PolicyState, state: &State) -> Option<Self> {
         let digest = digest?;
@@ -488,6 +394,7 @@ impl PolicyView {
             transport: row.description.transport.map(Into::into),
             state: place.into(),
             builtin: builtin::is_builtin(&row.description.name, &row.component),
+            rolled_back: slot.was_rolled_back(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),

@@ -58,7 +58,7 @@ pub struct ComingRule {
     pub notice_rounds: u64,
     /// Estimated length of the notice period, ms.
     pub notice_ms: u64,
-    /// `scheduled` by an operator, `returned` automatically after the active policy failed too often, or an operator's
+    /// `scheduled` by an operator, `returned` automatically below feature level 16, or an operator's
     /// `emergency`. Null if this release does not know the reason.
     #[schema(value_type = Option<String>)]
     pub kind: Option<Typed<ScheduledKind>>,

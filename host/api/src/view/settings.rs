@@ -102,6 +102,16 @@ pub struct SettingsNext {
 }
 
 impl SettingsView {
+    /// The value of a key once its scheduled change applies, as a config file's value is compared. `None` if the super
+    /// does not know the key.
+    pub fn latest(&self, key: &str) -> Option<String> {
+        if let Some(next) = self.next_versions.as_ref().filter(|_| key == Settings::ACCEPT_VERSIONS) {
+            return Some(next.accept_versions.clone());
+        }
+        let value = self.next.as_ref().and_then(|next| next.settings.get(key)).or_else(|| self.settings.get(key))?;
+        Some(value.as_str().map_or_else(|| value.to_string(), Into::into))
+    }
+
     /// Reads the settings from the state.
     pub fn of(state: &State) -> Self {
         let active = &state.meta.settings;

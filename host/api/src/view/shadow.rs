@@ -62,7 +62,7 @@ pub struct ShadowView {
     pub shadow: SumsView,
     /// The simulated policy's last fault; null if there was none.
     pub fault: Option<ShadowFault>,
-    /// The round in which the policy had enough faults for an automatic rollback. The simulation stops there.
+    /// The round in which the policy had `policy_limits.return_faults` faults within ten rounds. The simulation stops there.
     pub returned: Option<u64>,
     /// Where and why the comparison has ended early; null if it has not.
     #[serde(default)]
@@ -260,7 +260,7 @@ impl ShadowView {
                 kind: fault.kind.into(),
                 message: fault.message.clone(),
             }),
-            returned: tally.rollback_round().map(|round| round.0),
+            returned: tally.failed_round().map(|round| round.0),
             stopped: tally.stop.map(Into::into),
             late: false,
             waits: false,

@@ -62,8 +62,8 @@ pub struct StagedView {
     pub warnings: Vec<String>,
     /// What the policy was tried on; null for a check.
     pub rehearsed: Option<Rehearsed>,
-    /// What speaks against its activation. Absent from a super of release 0.15.0.
-    pub verdict: Option<PolicyVerdict>,
+    /// What speaks against its activation.
+    pub verdict: PolicyVerdict,
 }
 
 /// What a policy was tried on. A fault can hide in any branch that these calls have not reached.
@@ -152,7 +152,7 @@ pub struct DryRunView {
     /// The result of `try_on`; absent without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trial: Option<TrialView>,
-    /// What speaks against its activation. Absent with `try_on`, and unless a super of release 0.16.0 or later has answered.
+    /// What speaks against its activation. Absent with `try_on`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<PolicyVerdict>,
 }

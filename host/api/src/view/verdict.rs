@@ -10,15 +10,16 @@ use crate::typed::Typed;
 /// What speaks against activating a policy now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyVerdict {
-    /// Empty if the policy has passed. Commands and the console ask before they activate a policy with any concern.
+    /// Empty if the policy has passed. The routes that activate a policy do not read this list.
     pub concerns: Vec<PolicyConcern>,
 }
 
 /// One reason to think again before an activation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PolicyConcern {
-    /// `faults`, `pays_nobody`, `excludes_most`, `fails_every_node`, `replaces_scheduled`, `replaced_after_faults`,
-    /// `no_result` or `other`. A later release may have more.
+    /// `replaces_scheduled` and `other` are only warnings. Any other kind should stop a program: `faults`, `pays_nobody`,
+    /// `excludes_most`, `fails_every_node`, `refuses_most`, `pays_again`, `rolled_back`, `replaced_after_faults`,
+    /// `no_result`, and those of later releases.
     #[schema(value_type = String)]
     pub kind: Typed<ConcernKind>,
     /// What would happen, and what to do about it.
@@ -31,35 +32,13 @@ impl PolicyConcern {
         Self { kind: kind.into(), text: text.into() }
     }
 
-    /// Whether it makes the edit of a config file wait. Nobody is there to answer a question, so only harm that the
-    /// policy itself would do counts, or the lack of a result.
-    pub fn holds_file_edit(&self) -> bool {
-        matches!(
-            self.kind.known(),
-            Some(
-                ConcernKind::Faults
-                    | ConcernKind::PaysNobody
-                    | ConcernKind::ExcludesMost
-                    | ConcernKind::FailsEveryNode
-                    | ConcernKind::NoResult
-            )
-        )
+    /// Whether it stops a change until a person accepts it, in commands and config files alike. The others are warnings.
+    pub fn stops_change(&self) -> bool {
+        !matches!(self.kind.known(), Some(ConcernKind::ReplacesScheduled | ConcernKind::Other))
     }
 }
 
 impl PolicyVerdict {
-    /// The verdict of an answer. A super of release 0.15.0 sends only warnings, which become concerns of the kind `other`.
-    fn or_warnings(verdict: Option<&Self>, warnings: &[String]) -> Self {
-        verdict.cloned().unwrap_or_else(|| Self {
-            concerns: warnings.iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)).collect(),
-        })
-    }
-
-    /// Whether a person must confirm the activation.
-    pub const fn needs_confirmation(&self) -> bool {
-        !self.concerns.is_empty()
-    }
-
     /// The first concern of this kind.
     pub fn find(&self, kind: ConcernKind) -> Option<&PolicyConcern> {
         self.concerns.iter().find(|concern| concern.kind == kind)
@@ -78,22 +57,8 @@ pub struct PolicyWarnings {
     pub warnings: Vec<String>,
     /// What the policy was tried on; null for a check, and while this super is compiling it.
     pub rehearsed: Option<Rehearsed>,
-    /// What speaks against its activation. Absent from a super of release 0.15.0.
-    pub verdict: Option<PolicyVerdict>,
-}
-
-impl PolicyWarnings {
-    /// The verdict, also of a super that sends only warnings.
-    pub fn verdict(&self) -> PolicyVerdict {
-        PolicyVerdict::or_warnings(self.verdict.as_ref(), &self.warnings)
-    }
-}
-
-impl super::StagedView {
-    /// The verdict, also of a super that sends only warnings.
-    pub fn verdict(&self) -> PolicyVerdict {
-        PolicyVerdict::or_warnings(self.verdict.as_ref(), &self.warnings)
-    }
+    /// What speaks against its activation.
+    pub verdict: PolicyVerdict,
 }
 
 /// The result of activating policies in several slots.
@@ -112,21 +77,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_concern_needs_a_confirmation_and_five_kinds_hold_the_edit_of_a_file() {
-        let concern = |kind| PolicyConcern::new(kind, "text");
-        let holding = ConcernKind::ALL.into_iter().filter(|kind| concern(*kind).holds_file_edit());
-        let holding: Vec<_> = holding.map(ConcernKind::name).collect();
-        assert_eq!(holding, ["faults", "pays_nobody", "excludes_most", "fails_every_node", "no_result"]);
-
-        assert!(!PolicyVerdict::default().needs_confirmation());
-        for kind in ConcernKind::ALL {
-            assert!(PolicyVerdict { concerns: vec![concern(kind)] }.needs_confirmation());
-        }
-    }
-
-    #[test]
-    fn the_warnings_of_a_super_without_verdicts_are_concerns() {
-        let answer: PolicyWarnings = serde_json::from_str(r#"{"warnings":["it fails"],"rehearsed":null}"#).unwrap();
-        assert_eq!(answer.verdict().concerns, [PolicyConcern::new(ConcernKind::Other, "it fails")]);
+    fn only_two_kinds_are_warnings_and_an_unknown_one_stops_a_change() {
+        let warnings = ConcernKind::ALL.into_iter().filter(|kind| !PolicyConcern::new(*kind, "text").stops_change());
+        assert_eq!(Vec::from_iter(warnings.map(ConcernKind::name)), ["replaces_scheduled", "other"]);
+        assert!(PolicyConcern { kind: "of_a_later_release".into(), text: String::new() }.stops_change());
     }
 }

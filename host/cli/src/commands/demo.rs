@@ -1,7 +1,7 @@
 //! `pingward demo`: checks the options and starts the demo.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -10,7 +10,7 @@ use commands::options::duration::{seconds, whole_units};
 use commands::options::logs::Logs;
 use commands::options::values::slot;
 use config::json::ConfigInput;
-use config::{Component, PolicySource};
+use config::{Component, PolicyFile, PolicySource};
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
 use kernel::policies::interface::Slot;
@@ -22,7 +22,7 @@ use crate::commands::author::component::{patched_config, read_config_input, whol
 use crate::commands::author::policy_file::read_policy_file;
 use crate::demo::{self, Options};
 use crate::failure::Failure;
-use crate::text::pluralize;
+use crate::text::{note, pluralize};
 
 /// Maximum number of followers. With more, the demo would only show the limits of this machine.
 const MAX_FOLLOWERS: i64 = 2_000;
@@ -201,7 +201,7 @@ impl Demo {
         self.check_options()?;
 
         let mut policies = match &self.policy_file {
-            Some(file) => Vec::from_iter(read_policy_file(file)?),
+            Some(file) => policies_of_file(file)?,
             None => self.policies.clone(),
         };
         for (slot, input) in &self.policy_configs {
@@ -228,6 +228,16 @@ impl Demo {
             compiler: super::author::component::user_compiler(|_| {}),
         })
     }
+}
+
+/// The demo has its own settings, so it names the keys that it leaves out.
+fn policies_of_file(file: &Path) -> Result<Vec<(Slot, PolicySource)>, Failure> {
+    let PolicyFile { policies, settings, node_keys } = read_policy_file(file)?;
+    let ignored: Vec<&str> = settings.iter().map(|(key, _)| *key).chain(node_keys).collect();
+    if !ignored.is_empty() {
+        note(&format!("note: the demo takes only the policies of the file, and not {}", ignored.join(", ")));
+    }
+    Ok(Vec::from_iter(policies))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! change log with their reason.
 //!
 //! Each module has the name of its command, and contains the subcommands. Several commands share `change`,
-//! `selection` and `units`.
+//! `selection`, `start` and `units`.
 
 pub mod approve;
 pub mod audit;
@@ -17,5 +17,6 @@ pub mod payout;
 pub mod policy;
 pub mod profile;
 mod selection;
+mod start;
 pub mod token;
 pub mod units;

@@ -64,14 +64,14 @@ impl Pool {
         let api = self.source.api()?;
         let route = self.selection.route();
         let answer = match limit {
-            Some(size) => api.get_at_least(&route, &format!("sample={size}")).await?,
+            Some(size) => api.get_with(&route, &format!("sample={size}")).await?,
             None => api.get(&route).await?,
         };
-        output.show(&answer, |pool| pool_text(pool, &self.selection, limit))
+        output.show(&answer, |pool| pool_text(pool, &self.selection))
     }
 }
 
-fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> String {
+fn pool_text(pool: &PoolView, selection: &Selection) -> String {
     let remark = match (pool.state, &pool.old) {
         (PoolState::Off, _) => return format!("the pool is empty, because {OFF}; {OFF_HINT}\n"),
         (PoolState::Stale, Some(old)) => {
@@ -94,8 +94,6 @@ fn pool_text(pool: &PoolView, selection: &Selection, limit: Option<usize>) -> St
     }
 
     let mut columns = Columns::new(&["name", "key", "class", "scheme", "address", "path", "server name"]);
-    // A super of 0.15.0 sends the whole pool.
-    let pool = pool.clone().sample(limit.unwrap_or(usize::MAX));
     let rest = pool.rest.unwrap_or_default();
     for entry in &pool.entries {
         columns.row([

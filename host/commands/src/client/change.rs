@@ -46,8 +46,7 @@ impl ApiClient {
         if body.idempotency_key.is_none() && !body.omits_key {
             let key = random_nonce()
                 .map_err(|error| Failure::new(format!("cannot get random bytes: {error}"), "check this machine"))?;
-            // A super of 0.15.0 reports no conflict of sequences for a key that has only these hex digits.
-            body.idempotency_key = Some(format!("cli-{key}"));
+            body.idempotency_key = Some(key);
         }
 
         let first = self.exchange_json(method.clone(), route, Some(body.clone()), time_limit).await;

@@ -32,7 +32,7 @@ pub fn of_problem(problem: &Value) -> Option<String> {
 }
 
 fn render(problem: &Value, options: &[String]) -> Option<String> {
-    // Plain text has no parts, and neither has any hint of release 0.15.0.
+    // Plain text has no parts.
     let Some(hint) = problem.get("hint_parts").and_then(|parts| Hint::deserialize(parts).ok()) else {
         return problem.get("hint")?.as_str().map(String::from);
     };

@@ -1,4 +1,5 @@
-//! The `--yes` option, and the question that every command asks before a change that cannot be undone.
+//! The options `--yes` and `--accept-warnings`, and the question that every command asks before a change that cannot be
+//! undone.
 
 use std::io::{IsTerminal as _, stdin};
 use std::sync::OnceLock;
@@ -69,12 +70,54 @@ impl ConfirmOptions {
             return Err(Failure::usage(message, "add --yes to confirm it, or run the command in a terminal"));
         }
 
-        write_note(&format!("{} ", sentence(&renaming::hint(&format!("{question} [y/N]")), 0).trim_end()));
-        if !is_yes(&mut stdin().lock()) {
-            return Err(Failure::new("nothing was changed", "answer `y`, or use --yes"));
-        }
-        Ok(())
+        ask_person(question, "--yes")
     }
+}
+
+/// The options of a change against which there can be a concern. A script needs `--yes` for every change, so that option
+/// must not accept a concern too.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct AcceptOptions {
+    #[command(flatten)]
+    confirm: ConfirmOptions,
+    /// Confirm the change despite any concern, which --yes never does
+    #[arg(long)]
+    accept_warnings: bool,
+}
+
+impl AcceptOptions {
+    /// The options for a question without a concern.
+    pub const fn confirm(self) -> ConfirmOptions {
+        ConfirmOptions { yes: self.confirm.yes || self.accept_warnings }
+    }
+
+    /// Whether all concerns are accepted in advance.
+    pub const fn accepts_concerns(self) -> bool {
+        self.accept_warnings
+    }
+
+    /// Succeeds after `--accept-warnings`, or after a `y` in a terminal. With `--yes` it never asks, because a job may
+    /// have a terminal that nobody watches.
+    pub fn ask_despite_concern(self, question: &str) -> Result<(), Failure> {
+        if self.accept_warnings {
+            return Ok(());
+        }
+        if !self.confirm.is_asking() {
+            let hint = "correct its cause. To make the change anyway, add --accept-warnings, or run the command in a \
+                        terminal without --yes";
+            return Err(Failure::new("this change was not made, because of a concern", hint));
+        }
+        ask_person(question, "--accept-warnings")
+    }
+}
+
+/// `option` is the one that answers in advance.
+fn ask_person(question: &str, option: &str) -> Result<(), Failure> {
+    write_note(&format!("{} ", sentence(&renaming::hint(&format!("{question} [y/N]")), 0).trim_end()));
+    if !is_yes(&mut stdin().lock()) {
+        return Err(Failure::new("nothing was changed", format!("answer `y`, or use {option}")));
+    }
+    Ok(())
 }
 
 /// Says so if the command has acted without a preview.

@@ -3,7 +3,6 @@
 use api::payload::RetirementPayload;
 use api::view::RetirementView;
 use clap::Args;
-use kernel::Feature;
 use kernel::base::plain;
 use kernel::points::address::PayoutAddress;
 
@@ -47,8 +46,7 @@ impl Retire {
         let name = owner.name();
         if !self.owner.request.sign.is_sign_only() {
             let account = owner.detail.as_ref().map(|it| (it.earned, it.node.payout_address.as_deref()));
-            let keeps_points = matches!(owner.api.cluster_has(Feature::SafeDefaults).await, Ok(Some(true)));
-            let points = points_text(account, keeps_points);
+            let points = points_text(account);
             self.confirm.ask(&format!("Retire {name}? This cannot be undone. {points}"))?;
         }
 
@@ -67,12 +65,8 @@ impl Retire {
 }
 
 /// What becomes of the earned points. `account` has them and the payout address, if the node can be read.
-fn points_text(account: Option<(Option<i64>, Option<&str>)>, keeps_points: bool) -> String {
-    let fate = if keeps_points {
-        "wait until you claim them, or set one with `pingward owner payout-address`."
-    } else {
-        "may go to a wallet, which no payout covers; to be paid, first run `pingward owner payout-address`."
-    };
+fn points_text(account: Option<(Option<i64>, Option<&str>)>) -> String {
+    let fate = "wait until you claim them, or set one with `pingward owner payout-address`.";
 
     match account {
         Some((_, Some(PayoutAddress::HIDDEN))) => "Its earned points wait for the next payout to its address.".into(),

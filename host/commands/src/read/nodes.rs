@@ -191,7 +191,7 @@ async fn read_uptimes(api: &ApiClient, nodes: &[NodeView]) -> Result<Option<Upti
     let batches = key_batches(nodes, |node| node.node.to_string());
     let mut all = Uptimes::default();
     for (_, keys) in batches {
-        match api.get_at_least(ROUTE, &keys).await {
+        match api.get_with(ROUTE, &keys).await {
             Err(failure) if failure.is_refusal() => return Ok(None),
             answer => all.uptimes.extend(decode::<Uptimes>(&answer?)?.uptimes),
         }

@@ -223,18 +223,20 @@ pub const REWIND_TOLERANCE_MS: u64 = 5 * 60 * 1_000;
 pub const BLOCK_MEMBERS: u32 = 256;
 /// Upper bound of the setting `guardrails.members`. It limits the size of every column and bitmap.
 pub const MEMBERS: u64 = 1_000_000;
-/// A deterministic fault of a policy counts towards a rollback for this many rounds.
+/// A deterministic fault of a policy is counted for this many rounds.
 pub const FAULT_WINDOW_ROUNDS: u64 = 10;
 /// A slot counts as failing for this long after a fault, but at least for [`FAULT_WINDOW_ROUNDS`].
 pub const FAILING_MS: u64 = 15 * 60_000;
-/// The same after an automatic rollback. An operator should still see it on the next morning.
+/// The same after an automatic rollback of an earlier feature level.
 pub const FAILING_ROLLBACK_MS: u64 = 24 * 3_600_000;
 /// The cluster reacts when a policy exceeds its time limit this many times in a row (wall-clock faults). If that
-/// happened on two leaders, an automatic rollback is due. A single leader may be a slow machine, so it transfers
+/// happened on two leaders, the policy is too slow. A single leader may be a slow machine, so it transfers
 /// leadership.
 pub const DEADLINE_FAULTS: u32 = 3;
-/// Wall-clock faults in a row after which an automatic rollback is due, even if no other super has led meanwhile.
+/// Wall-clock faults in a row after which the policy is too slow, even if no other super has led meanwhile.
 pub const DEADLINE_FAULTS_ALONE: u32 = 10;
+/// The latest rolled-back policies that a slot remembers.
+pub const ROLLED_BACK_POLICIES: usize = 32;
 /// Longest time until a refused follower retries.
 pub const REFUSED_WAIT_MS: u64 = 10 * 60 * 1_000;
 /// Rounds after which a follower rejected for capacity retries. Only a settlement frees capacity, and not every one

@@ -32,7 +32,7 @@ impl FeatureLevel {
 
     /// The level of the previous release. A leader raises a cluster from a lower level to this one before it does anything
     /// else, so code outside the kernel and the store can rely on its features.
-    pub const OLDEST_LIVE: Self = Self(14);
+    pub const OLDEST_LIVE: Self = Self(15);
 
     /// Whether a feature applies at this level.
     pub const fn has(self, feature: Feature) -> bool {

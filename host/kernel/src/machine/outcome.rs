@@ -275,7 +275,7 @@ pub enum ClusterEvent {
         /// The paid claim, or the penalty and the earned points left.
         answer: Result<Claimed, (Points, Points)>,
     },
-    /// A policy was staged, scheduled, activated or automatically rolled back, or something else happened to it.
+    /// A policy was staged, scheduled or activated, or something else happened to it.
     Policy {
         slot: Slot,
         /// The policy; `None` = the slot is neutral.
@@ -353,7 +353,7 @@ crate::named_enum! {
         Unready = "unready",
         Scheduled = "scheduled",
         Active = "active",
-        /// An automatic rollback is scheduled.
+        /// An automatic rollback is scheduled, which happens only below feature level 16.
         Returned = "returned",
         Fault = "fault",
         /// A guardrail holds its moves.

@@ -215,7 +215,7 @@ settings! {
     34 state_bytes: "policy_limits.state_bytes", Original, number, 0, 4_096, 256, "largest memory-bytes of a policy";
     35 delta_base_bytes: "policy_limits.delta_base_bytes", Original, number as Limit(Delta), 65_536, 16_777_216, 262_144, "encoded change of memory per round, bytes";
     36 delta_member_bytes: "policy_limits.delta_member_bytes", Original, number as Limit(Delta), 0, 4_096, 32, "additional encoded change of memory per member, bytes";
-    37 return_faults: "policy_limits.return_faults", Original, number, 1, 10, 3, "deterministic faults within 10 rounds that bring the previous policy back";
+    37 return_faults: "policy_limits.return_faults", Original, number, 1, 10, 3, "deterministic faults within 10 rounds that end a dry run, shadow or backtest of a policy";
     38 notice_rounds: "guardrails.notice_rounds", Original, number, 0, 1_000_000, 0, "rounds of notice before a policy becomes active or fewer versions are accepted; at least 2";
     39 notice_always: "guardrails.notice_always", Original, switch, 0, 1, 0, "emergency activations need the notice too";
     40 batch_bytes: "records.batch_bytes", Original, number, 131_072, 8_388_608, 1_048_576, "bytes of records in a batch";
@@ -321,6 +321,15 @@ impl Settings {
             Purpose::Limit(fault) => Some((fault, key.name)),
             Purpose::Period | Purpose::Timeout | Purpose::Privacy => None,
         })
+    }
+
+    /// Takes the limits of policies from other settings.
+    pub(crate) fn copy_limits(&mut self, from: &Self) {
+        for (_, name) in Self::limit_keys() {
+            if let (Some(own), Some(other)) = (self.number_mut(name), from.number(name)) {
+                *own = other;
+            }
+        }
     }
 
     /// Every key with its value as text, in the order of the table.

@@ -55,7 +55,7 @@ impl State {
         match &operate.operation {
             Operation::AcceptRound => self.accept_round(decision, effects),
             Operation::AcceptMoves(Slot::Reward) if self.has(Feature::PayFlow) => {
-                Ok(self.accept_pause(decision, effects))
+                Ok(self.accept_pay(decision, effects))
             }
             Operation::AcceptMoves(slot) => self.accept_moves(*slot, decision, effects),
             Operation::Ban { node, rounds } => self.ban_nodes(&[*node], *rounds, decision, effects),
@@ -172,6 +172,7 @@ impl State {
         let SlotRow { active, scheduled: before, .. } = self.slot(slot).row;
         if let Some(scheduled) = self.cancellable(slot) {
             decision.log(self.cancel(slot, scheduled, effects), effects);
+            self.note_rolled_back(slot, scheduled.policy, effects);
             return Ok(Reply::Cancelled { policy: scheduled.policy, next: self.meta.settled.next() });
         }
 
@@ -183,6 +184,7 @@ impl State {
         {
             let subject = ChangeSubject::Policy(slot, PolicyStep::Scheduled { round, emergency: false });
             decision.log(self.policy_change(subject, PolicyChangeKind::Rollback, active, scheduled.policy), effects);
+            self.note_rolled_back(slot, active, effects);
         }
         Ok(reply)
     }

@@ -16,6 +16,7 @@ use crate::{
 
 mod keys;
 mod lines;
+pub mod refunds;
 
 pub use keys::{CompensationKeys, PaidKey};
 pub use lines::PaidLine;

@@ -28,9 +28,22 @@ pub struct PolicyFailure {
     /// The cluster's time at the settlement of that round.
     #[n(4)]
     pub time_ms: u64,
-    /// Whether a fault of this kind made the cluster replace the policy.
+    /// Whether a fault of this kind made the cluster replace the policy, which happens only below feature level 16.
     #[n(5)]
     pub caused_rollback: bool,
+    /// The series that ends with this fault. `None` for a signing policy, and below feature level 16.
+    #[n(6)]
+    pub series: Option<FaultSeries>,
+}
+
+/// Faults of any kind, each of which came while the one before was still [recent](State::recent_failure).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FaultSeries {
+    #[n(0)]
+    pub first_round: RoundId,
+    /// Number of rounds with a fault.
+    #[n(1)]
+    pub rounds: u64,
 }
 
 impl SlotRow {
@@ -64,16 +77,26 @@ impl State {
         let name = active.description.name.clone();
         let round = self.meta.settled;
         let time_ms = self.meta.settled_ms;
+        let has_series = slot != Slot::Signing && self.has(Feature::GuardedPolicies);
+        let series = has_series.then(|| self.continue_series(slot));
 
         let row = &mut self.slot_mut(slot).row;
         let failures = row.failures.get_or_insert_default();
-        // The list stays short: without an operator, only an automatic rollback changes the policy.
+        // The list stays short: it has one entry for each kind, and an activation empties it.
         let earlier = failures.iter().position(|failure| failure.policy == policy && failure.kind == kind);
         let earlier = earlier.map(|at| failures.remove(at));
         let caused_rollback = rolls_back || earlier.is_some_and(|failure| failure.caused_rollback);
 
-        failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback });
+        failures.push(PolicyFailure { policy, name, kind, round, time_ms, caused_rollback, series });
         effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+    }
+
+    /// The series of faults after one more in the last settled round.
+    fn continue_series(&self, slot: Slot) -> FaultSeries {
+        match self.recent_failure(slot).and_then(|failure| failure.series) {
+            Some(series) => FaultSeries { rounds: series.rounds.saturating_add(1), ..series },
+            None => FaultSeries { first_round: self.meta.settled, rounds: 1 },
+        }
     }
 
     /// The latest recent failure of a slot. One that caused an automatic rollback is recent for longer, and has
@@ -121,7 +144,11 @@ mod tests {
 
     /// `row:3,5` decides from round 3 on, and `strikes` is the previous policy.
     fn world(interval_ms: u64) -> World {
-        let mut world = World::create(Settings { interval_ms, ..Settings::default() }, &["strikes"]);
+        world_at(FeatureLevel::NEWEST, interval_ms)
+    }
+
+    fn world_at(level: FeatureLevel, interval_ms: u64) -> World {
+        let mut world = World::at_level(level, Settings { interval_ms, ..Settings::default() }, &["strikes"]);
         world.apply(Command::Join(world.join("A"))).reply.unwrap();
         world.stage("row:3,5", true);
         settle(&mut world, 1, None);
@@ -151,8 +178,23 @@ mod tests {
     }
 
     #[test]
+    fn a_failing_policy_stays_and_its_series_has_faults_of_all_kinds_until_the_alert_ends() {
+        let mut world = world(60_000);
+        let series = |world: &World| world.state.recent_failure(Slot::Ban).unwrap().series.unwrap();
+        settle(&mut world, 12, Some(FaultKind::Trap));
+        settle(&mut world, 2, None);
+        settle(&mut world, 12, Some(FaultKind::Deadline));
+        assert_eq!(world.state.slot(Slot::Ban).row.target(), Some(policy("row:3,5")));
+        assert_eq!(series(&world), FaultSeries { first_round: RoundId(3), rounds: 24 });
+
+        settle(&mut world, 15, None);
+        settle(&mut world, 1, Some(FaultKind::Trap));
+        assert_eq!(series(&world), FaultSeries { first_round: RoundId(44), rounds: 1 });
+    }
+
+    #[test]
     fn an_automatic_rollback_is_recent_for_a_day_and_listed_until_an_activation() {
-        let mut world = world(3_600_000);
+        let mut world = world_at(FeatureLevel(15), 3_600_000);
         settle(&mut world, 4, Some(FaultKind::Trap));
         settle(&mut world, 23, None);
         assert_ne!(world.state.slot(Slot::Ban).row.active, Some(policy("row:3,5")));
@@ -172,7 +214,7 @@ mod tests {
 
     #[test]
     fn a_fault_of_the_active_policy_comes_before_an_earlier_rollback() {
-        let mut world = world(10_000);
+        let mut world = world_at(FeatureLevel(15), 10_000);
         settle(&mut world, 4, Some(FaultKind::Trap));
         settle(&mut world, 2, None);
 

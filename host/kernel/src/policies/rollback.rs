@@ -3,12 +3,12 @@
 //! It undoes one step: an activation that has not begun, or else the active policy.
 //!
 //! The policy that is rolled back becomes the previous one, so that an operator can activate it again.
-//! From feature level 5 on, only an activation brings it back: neither a second rollback nor an automatic one does.
+//! From feature level 5 on, only an activation brings it back, and a second rollback does not.
 
 use minicbor::{Decode, Encode};
 
 use super::{IncomingMemory, ScheduledActivation, SlotRow, Switch};
-use crate::base::limits::NOTICE_ROUNDS;
+use crate::base::limits::{NOTICE_ROUNDS, ROLLED_BACK_POLICIES};
 use crate::policies::interface::Slot;
 use crate::{AuthMethod, ChangeLogEntry, Digest, Effects, Feature, Rejection, Reply, RowWrite, State};
 
@@ -42,7 +42,7 @@ impl SlotRow {
     }
 
     /// Whether an operator has asked for this scheduled change with a rollback.
-    pub(super) fn is_requested_rollback(&self, scheduled: ScheduledActivation) -> bool {
+    pub(crate) fn is_requested_rollback(&self, scheduled: ScheduledActivation) -> bool {
         self.last_rollback.as_ref().is_some_and(|last| {
             scheduled.policy == Some(last.to)
                 && matches!(last.reply, Reply::From { round, .. } if round == scheduled.round)
@@ -53,9 +53,40 @@ impl SlotRow {
     pub fn rollback_target(&self) -> Option<Digest> {
         self.previous.filter(|_| self.completed_rollback().is_none())
     }
+
+    /// Whether an operator has rolled a policy back, or cancelled its activation, and nobody has activated it since.
+    pub fn was_rolled_back(&self, policy: Digest) -> bool {
+        // Only the last rollback is known from before the list.
+        self.rolled_back.iter().flatten().any(|known| *known == policy)
+            || self.last_rollback.as_ref().is_some_and(|last| last.from == Some(policy))
+    }
+
+    pub(super) fn forget_rollback_of(&mut self, policy: Digest) {
+        let mut others = self.rolled_back.take().unwrap_or_default();
+        others.retain(|known| *known != policy);
+        self.rolled_back = if others.is_empty() { None } else { Some(others) };
+    }
 }
 
 impl State {
+    /// Remembers the policy that a rollback has ended or cancelled, so that a file does not bring it back unnoticed.
+    pub(crate) fn note_rolled_back(&mut self, slot: Slot, policy: Option<Digest>, effects: &mut Effects) {
+        // The target of the next rollback stays acceptable, even if its own activation was cancelled.
+        let Some(policy) = policy.filter(|policy| self.slot(slot).row.rollback_target() != Some(*policy)) else {
+            return;
+        };
+        if !self.has(Feature::GuardedPolicies) {
+            return;
+        }
+
+        let row = &mut self.slot_mut(slot).row;
+        row.forget_rollback_of(policy);
+        let all = row.rolled_back.get_or_insert_default();
+        all.push(policy);
+        all.drain(..all.len().saturating_sub(ROLLED_BACK_POLICIES));
+        effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+    }
+
     /// The scheduled activation that a rollback would cancel. A scheduled rollback is none, so a repeat changes nothing.
     pub fn cancellable(&self, slot: Slot) -> Option<ScheduledActivation> {
         let row = &self.slot(slot).row;
@@ -140,3 +171,6 @@ impl State {
         Ok(Reply::From { round: self.meta.settled.next(), memory_empty: 0, strikes_reset: 0 })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -83,8 +83,12 @@ impl State {
         handover.source()
     }
 
-    /// Drops what the replaced policy has asked for: its deferred bans, or the number of members that its pay was for.
+    /// Drops what the replaced policy has asked for: its fuel, and its deferred bans or the number of members that its pay
+    /// was for.
     fn forget_decisions(&mut self, slot: Slot, effects: &mut Effects) {
+        if let Some(high_fuel) = self.meta.policy_usage.as_mut().and_then(|usage| usage.high_fuel_mut(slot)) {
+            *high_fuel = None;
+        }
         if slot == Slot::Ban {
             for member in self.members.values_mut().filter(|member| member.hot.pending_ban.is_some()) {
                 member.hot.pending_ban = None;

@@ -84,9 +84,16 @@ impl Run {
         Self { cluster: Cluster::Recorded(Box::new(state)), rules: Rules::default(), score }
     }
 
-    /// Lets a policy decide the rounds of history after `state`.
-    pub fn on_history(state: State, (policy, row): (Digest, &PolicyRow), rules: Rules, score: Score) -> Self {
-        Self { cluster: Cluster::Shadow(Box::new(Shadow::begin(state, row.slot, policy, row))), rules, score }
+    /// Lets a policy decide the rounds of history after `state`, within the [limits](Shadow::with_limits) of `latest`.
+    pub fn on_history(
+        state: State,
+        (policy, row): (Digest, &PolicyRow),
+        latest: &Settings,
+        rules: Rules,
+        score: Score,
+    ) -> Self {
+        let shadow = Shadow::begin(state, row.slot, policy, row).with_limits(latest);
+        Self { cluster: Cluster::Shadow(Box::new(shadow)), rules, score }
     }
 
     /// Lets policies decide the rounds of a trace, at most one for each slot. The steps bring the rounds after `first`.
@@ -121,7 +128,7 @@ impl Run {
 
     /// Whether the active policies of [`Run::state`] decide the next round.
     pub const fn runs_policies(&self) -> bool {
-        !matches!(self.cluster, Cluster::Recorded(_)) && self.score.rollback_round.is_none()
+        !matches!(self.cluster, Cluster::Recorded(_)) && self.score.failed_round.is_none()
     }
 
     /// A copy that continues without the guard; call this before each step until it returns one. The guard makes no
@@ -147,7 +154,7 @@ impl Run {
 
     /// Takes one step. A run ends when its policy has failed too often.
     pub fn advance(&mut self, step: &Step, decide: &mut Decide<'_>) {
-        if self.score.rollback_round.is_some() {
+        if self.score.failed_round.is_some() {
             return;
         }
 
@@ -169,7 +176,7 @@ impl Run {
                 );
                 let Some((_, outcome)) = followed else { return };
                 self.score.add_round(&shadow.simulated, &outcome, |node| recorded_sighting(&shadow.real, node));
-                self.score.rollback_round = shadow.tally().rollback_round();
+                self.score.failed_round = shadow.tally().failed_round();
             }
             (Cluster::Trace(cluster), Step::TraceRound { following }) => {
                 cluster.settle(following.as_ref(), self.rules, decide, &mut self.score);

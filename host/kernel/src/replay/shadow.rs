@@ -26,7 +26,7 @@ use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{
     Amount, Answer, Claim, Command, Digest, LogIndex, Meta, Mode, NodeId, Operation, Outcome, Points, Rejection,
-    RoundId, RoundRecord, RowWrite, Settle, SlotDecision, Standing, State,
+    RoundId, RoundRecord, RowWrite, Settings, Settle, SlotDecision, Standing, State,
 };
 
 /// Maximum number of members whose differences are stored; the first ones that differ are kept.
@@ -39,6 +39,8 @@ pub struct Shadow {
     /// `None` = the simulation uses the policies of the log, and only its rules differ.
     policy: Option<Digest>,
     pub(crate) rules: Rules,
+    /// See [`Shadow::with_limits`]; `None` = each round has the limits of its time.
+    limits: Option<Box<Settings>>,
     /// The cluster's state. In a backtest, it has only the rows of [`State::copy_for_shadows`].
     pub(crate) real: State,
     pub(crate) simulated: State,
@@ -75,8 +77,8 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// The round in which the policy had enough faults for an automatic rollback.
-    pub fn rollback_round(&self) -> Option<RoundId> {
+    /// The round in which faults of the policy ended the comparison.
+    pub fn failed_round(&self) -> Option<RoundId> {
         self.stop.filter(|stop| stop.reason == StopReason::Faults).map(|stop| stop.round)
     }
 }
@@ -92,7 +94,7 @@ pub struct Stop {
 crate::named_enum! {
     /// Why a comparison has ended early.
     pub enum StopReason {
-        /// The policy has enough faults for an automatic rollback.
+        /// The policy has had `policy_limits.return_faults` faults within ten rounds.
         Faults = "faults",
         /// A replayed state rejects a settlement that the cluster has accepted.
         NotReplayable = "not_replayable",
@@ -211,6 +213,13 @@ impl Shadow {
         shadow
     }
 
+    /// Gives all simulated rounds the limits on policies of these settings. Past rounds may have had other limits than
+    /// those that a candidate will meet.
+    #[must_use]
+    pub fn with_limits(self, settings: &Settings) -> Self {
+        Self { limits: Some(Box::new(settings.clone())), ..self }
+    }
+
     /// Starts a shadow in which the same policies decide as in reality.
     pub(crate) fn with_policies_of_log(real: State) -> Self {
         let simulated = real.clone();
@@ -219,6 +228,7 @@ impl Shadow {
             slot: Slot::Ban,
             policy: None,
             rules: Rules::default(),
+            limits: None,
             real,
             simulated,
             tally,
@@ -418,6 +428,10 @@ impl Shadow {
     ) -> Option<(RoundDifference, Outcome)> {
         self.rejoin_members(next.index, settle, real_round.queue);
         self.simulated.mark_down_after_bans(&mut next.report, &self.real);
+
+        if let Some(limits) = &self.limits {
+            self.simulated.meta.settings.copy_limits(limits);
+        }
 
         let queue = self.simulated.queue.clone();
         let simulated_outcome = self.simulated.simulate_round(next, self.rules, &mut |inputs| {

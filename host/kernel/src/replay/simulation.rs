@@ -85,7 +85,7 @@ impl State {
         if serves_ban { Standing::Banned } else { moved.to }
     }
 
-    /// Whether the policy has enough faults for an automatic rollback, even if an obstacle keeps it active.
+    /// Whether faults end the simulation of a policy. In rounds of an earlier feature level, they may have replaced it.
     pub(crate) fn has_failed_too_often(&self, slot: Slot, policy: Digest) -> bool {
         let row = &self.slot(slot).row;
         let is_replaced = row.active != Some(policy) || row.scheduled.is_some_and(|scheduled| scheduled.is_rollback);

@@ -7,8 +7,7 @@
 //! - Suspensions and bans over the limit of the last `moves_rounds` rounds are *held* for an operator. See
 //!   [`hold`](super::hold).
 //!
-//! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would cause the rollback of a good
-//! policy.
+//! Deferred bans and held moves are no faults. Otherwise an outage of a data centre would make a good policy fail.
 
 use std::borrow::Cow;
 
@@ -148,8 +147,7 @@ impl State {
     }
 
     /// The setting that makes a policy fail, if an operator lowered it below an earlier value. The policy is not to
-    /// blame then: it stays active, and decides again once the limit is raised. Only a lowered time limit can still
-    /// lead to a rollback, because [`State::count_fault`] counts wall-clock faults in any case.
+    /// blame then, and decides again once the limit is raised.
     pub(crate) fn lowered_limit(&self, slot: Slot, fault: FaultKind) -> Option<&'static str> {
         if !self.has(Feature::LoweredLimits) {
             return None;
@@ -262,6 +260,11 @@ pub(crate) enum Ruling {
     Held,
 }
 
+/// Most members that a policy may suspend or ban within `moves_rounds`.
+pub(crate) fn moves_limit(queue_len: usize, settings: &Settings) -> u64 {
+    BasisPoints(settings.moves_bp as u32).of(queue_len as u64).max(settings.moves_min)
+}
+
 /// Applies the guardrails to all exclusions that a policy requests in a round. `counted`: number of earlier
 /// exclusions that use the limit over time; `usize::MAX` during a hold.
 pub(crate) fn limit_exclusions(
@@ -270,9 +273,8 @@ pub(crate) fn limit_exclusions(
     counted: usize,
     settings: &Settings,
 ) -> Vec<(ExclusionRequest, Ruling)> {
-    let cap = |bp: u64, min: u64| BasisPoints(bp as u32).of(queue_len as u64).max(min);
-    let mut moves_left = cap(settings.moves_bp, settings.moves_min).saturating_sub(counted as u64);
-    let mut bans_left = cap(settings.bans_round_bp, settings.bans_round_min);
+    let mut moves_left = moves_limit(queue_len, settings).saturating_sub(counted as u64);
+    let mut bans_left = BasisPoints(settings.bans_round_bp as u32).of(queue_len as u64).max(settings.bans_round_min);
 
     // The members that have been missing longest are the most likely to be gone, so they get the limited places.
     requests.sort_by_key(|request| (request.last_up, request.index));

@@ -90,10 +90,12 @@ fn grant(meta: &mut Meta, hot: &mut Hot, requested: Points) -> Points {
         // The policy saw the standing before this round, so it may pay a member that has just been excluded.
         Points(1..) if !hot.standing.is_paid() => Points::ZERO,
         Points(1..) => meta.issue(hot, requested),
-        // No balance goes below zero, so a penalty takes at most the earned points.
+        // No balance goes below zero, so a deduction takes at most the earned points.
         Points(..0) => {
-            let penalty = Points::ZERO.minus(requested);
-            let taken = meta.take(hot, penalty);
+            let taken = meta.take(hot, Points::ZERO.minus(requested));
+            if meta.level.has(Feature::GuardedPolicies) {
+                hot.deductions = hot.deductions.plus(taken);
+            }
             Points::ZERO.minus(taken)
         }
     }

@@ -79,8 +79,13 @@ impl State {
         self.meta.policy_usage = Some(usage);
     }
 
-    /// Until the next pay, no pause counts as a stop.
-    pub(crate) fn accept_pause(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Reply {
+    /// Accepts the reported deductions. Also accepts the pause of the pay, unless the deductions were the only report:
+    /// until the next pay, no pause then counts as a stop.
+    pub(crate) fn accept_pay(&mut self, decision: Decision<'_>, effects: &mut Effects) -> Reply {
+        if self.accept_deductions(decision, effects) && self.stopped_pay().is_none() {
+            return Reply::Done;
+        }
+
         let flow = self.meta.policy_usage.as_mut().and_then(|usage| usage.pay_flow.as_mut());
         if let Some(flow) = flow.filter(|flow| flow.is_expected) {
             flow.is_expected = false;
@@ -106,7 +111,6 @@ mod tests {
     /// Settles a round for each letter, `$` with pay. The result has a `!` for each round after which it has stopped.
     fn stops(world: &mut World, rounds: &str) -> String {
         let settle = |letter| {
-            // This kind of fault never replaces the policy.
             let reward_fault = (letter != '$').then_some(FaultKind::NotPrepared);
             world.settle(&SimulatedRound { reward_fault, ..SimulatedRound::default() }).reply.unwrap();
             if world.state.stopped_pay().is_some() { '!' } else { letter }

@@ -246,10 +246,12 @@ impl State {
         }
     }
 
-    /// Stores what the policies used and paid, and counts their faults. Too many faults schedule a rollback.
+    /// Stores what the policies used and paid, and counts their faults.
     fn note_policy_calls(&mut self, settle: &Settle, record: &RoundRecord, effects: &mut Effects) {
         self.store_policy_usage(settle);
+        self.note_fuel(record);
         self.note_pay(record);
+        self.note_deductions(record);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, settle.round, part.fault.as_ref(), effects);
             if part.fault.is_none() && record.counts != (0, 0, 0) {

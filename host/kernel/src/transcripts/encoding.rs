@@ -51,6 +51,7 @@ fn hot() -> Hot {
         held_at: RoundId(16),
         absence: Absence::Excused(17),
         pending_ban: None,
+        deductions: Points::ZERO,
         tally: None,
         is_unseen_since_outage: false,
         last_seen: None,
@@ -87,6 +88,7 @@ fn the_encoding_of_rows_does_not_change() {
         saved: None,
         has_decided: None,
         previous_has_decided: None,
+        rolled_back: None,
     };
 
     let moved = Move {

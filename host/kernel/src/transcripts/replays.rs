@@ -376,7 +376,8 @@ fn shadow_of_active(state: &State, slot: Slot) -> Shadow {
 
 fn backtest_of_active(state: &State) -> (Recording, Run) {
     let score = Score::new(STEPS.into(), 0);
-    let run = Run::on_history(state.clone(), state.active(Slot::Ban).unwrap(), Rules::default(), score);
+    let run =
+        Run::on_history(state.clone(), state.active(Slot::Ban).unwrap(), &state.meta.settings, Rules::default(), score);
     (Recording::new(state.clone()), run)
 }
 

@@ -164,14 +164,17 @@ pub(crate) fn check_encoding(writes: &[RowWrite]) {
                 // A release that stored only texts never wrote these subjects.
                 let is_new = |subject: &crate::ChangeSubject| {
                     use crate::ChangeSubject::{
-                        BanSeveral, BatchesRetried, FirstOwner, ImportedSets, IncarnationEnd, LabelTable, Labels, List,
-                        Maintenance, MaintenanceOfSeveral, MissingRounds, Page, PayPause, PayoutReturn, RecordLoss,
-                        RequestApproved, RequestOpened, RestoreConfirmed, SetKeys, SetReopened, SetWithdrawal,
-                        SuperGivenUp,
+                        BanSeveral, BatchesRetried, Deductions, FirstOwner, ImportedSets, IncarnationEnd, LabelTable,
+                        Labels, List, Maintenance, MaintenanceOfSeveral, MissingRounds, Page, PayPause, PayoutReturn,
+                        RecordLoss, RequestApproved, RequestOpened, RestoreConfirmed, SetKeys, SetReopened,
+                        SetWithdrawal, SuperGivenUp,
                     };
                     matches!(subject, List(_) | FirstOwner(_) | Labels(_) | Page(_) | BatchesRetried(_) | RecordLoss)
                         || matches!(subject, PayoutReturn(_) | RequestApproved(_) | RequestOpened(_) | RestoreConfirmed)
-                        || matches!(subject, LabelTable { .. } | PayPause | ImportedSets | BanSeveral { .. })
+                        || matches!(
+                            subject,
+                            LabelTable { .. } | PayPause | Deductions | ImportedSets | BanSeveral { .. }
+                        )
                         || matches!(subject, MissingRounds(_) | SuperGivenUp(_) | SetWithdrawal { .. })
                         || matches!(subject, SetReopened(_) | IncarnationEnd(_) | SetKeys(_))
                         || matches!(subject, Maintenance(..) | MaintenanceOfSeveral(..))

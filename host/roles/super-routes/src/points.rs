@@ -3,6 +3,7 @@
 pub(crate) mod accounts;
 pub(crate) mod claims;
 pub(crate) mod compensations;
+pub(crate) mod deductions;
 pub mod earnings;
 pub(crate) mod entries;
 pub(crate) mod payouts;

@@ -79,6 +79,7 @@ pub const ROUTES: &[Route<App>] = &[
     route!(Read: points::payouts::one),
     route!(Own: points::payouts::rows::rows),
     route!(Admin: points::payouts::returns::return_rows),
+    route!(Auditor: points::deductions::deductions),
     route!(Admin: points::compensations::compensate),
     route!(Read: owners::maintenance::list),
     route!(Public: owners::maintenance::declare),

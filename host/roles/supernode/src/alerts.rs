@@ -45,7 +45,7 @@ use hold::PayoutHold;
 use idle_supers::IdleSupers;
 use kernel::history_reach::HistoryDemand;
 use kernel::policies::interface::Slot;
-use kernel::{NodeId, RoundId, State};
+use kernel::{NodeId, RoundId, RoundRecord, State};
 use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
 use notify::Sink;
@@ -53,7 +53,7 @@ use outages::{OutageFacts, OutageWatch};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
-use store::Store;
+use store::{Seek, Store};
 use tokio_util::sync::CancellationToken;
 use tracker::ALERT_DELAY;
 pub(crate) use tracker::AlertTracker;
@@ -306,6 +306,7 @@ impl Alerts {
         let is_disk_low = self.hub.is_disk_low_by_validator();
         let now_ms = self.group.now_ms();
         let causes = self.suspect_causes();
+        let faulty_rounds = self.faulty_rounds();
         let fresh = self.hub.bulletins().fresh();
 
         let health = self.group.read(|state| {
@@ -334,7 +335,7 @@ impl Alerts {
                 refused_members: self.refused_members.waiting(state),
                 checks: self.lock().checks.update(state, self.checker.latest().as_deref()),
                 history: if state.is_created() { self.history.reach(&HistoryDemand::of(state)) } else { None },
-                ..Health::of_state(state, self.node, causes, now_ms).with_validators(state, &validators)
+                ..Health::of_state(state, self.node, causes, &faulty_rounds, now_ms).with_validators(state, &validators)
             }
         });
 
@@ -367,6 +368,13 @@ impl Alerts {
     fn suspect_causes(&self) -> u8 {
         let (is_suspect, round) = self.group.read(|state| (state.meta.suspect, state.meta.settled));
         if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
+    }
+
+    /// The records of the rounds with recent faults, without their columns. An alert does without one that cannot be read.
+    fn faulty_rounds(&self) -> Vec<RoundRecord> {
+        let rounds = self.group.read(decisions::rounds_of_faults).into_iter();
+        let pages = rounds.filter_map(|round| self.store.rounds(Some(Seek::Before(round.next())), 1).ok());
+        pages.flat_map(|page| page.items).collect()
     }
 
     fn large_outages(&self, cluster: &State) -> Vec<OutageFacts> {
@@ -429,7 +437,8 @@ impl Alerts {
 
 impl Health {
     /// What the replicated state alone shows to this super. `causes` are those of the last round, if it is suspect.
-    fn of_state(state: &State, node: NodeId, causes: u8, now_ms: u64) -> Self {
+    /// `faulty_rounds` have the messages of recent faults.
+    fn of_state(state: &State, node: NodeId, causes: u8, faulty_rounds: &[RoundRecord], now_ms: u64) -> Self {
         let unsealed = &state.record_index.pending;
 
         Self {
@@ -446,8 +455,10 @@ impl Health {
             held_members: (HeldMember::first_of(state), state.held_members().len()),
             suspect_rounds: decisions::suspect_rounds(state, causes),
             unready_policies: decisions::unready_policies(state, node),
-            failing_policies: decisions::failing_policies(state),
+            failing_policies: decisions::failing_policies(state, faulty_rounds),
+            high_fuel: decisions::high_fuel(state),
             stopped_pay: decisions::stopped_pay(state),
+            large_deductions: state.large_deductions(),
             forgeries: ForgeryStatus::of_all(state),
             expiring_tokens: state.operators().filter_map(|operator| expiry::token(operator, now_ms)).collect(),
             ..Self::default()

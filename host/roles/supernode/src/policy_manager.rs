@@ -170,9 +170,16 @@ impl PolicyManager {
 
     /// A policy of `state`, if it can run on this super now.
     pub fn prepared(&self, state: &State, policy: &Digest, purpose: Purpose) -> Option<PreparedPolicy> {
-        let mut environment = Environment::of(state, policy);
-        environment.limits = self.limits(environment.limits);
-        self.inner.loader.get(policy, purpose, environment)
+        self.prepared_in(Environment::of(state, policy), policy, purpose)
+    }
+
+    /// Like [`Self::prepared`], with the limits that will apply when a candidate decides its first round.
+    pub fn prepared_for_trial(&self, state: &State, policy: &Digest) -> Option<PreparedPolicy> {
+        self.prepared_in(Environment::of_candidate(state, policy), policy, Purpose::Live)
+    }
+
+    fn prepared_in(&self, environment: Environment, policy: &Digest, purpose: Purpose) -> Option<PreparedPolicy> {
+        self.inner.loader.get(policy, purpose, Environment { limits: self.limits(environment.limits), ..environment })
     }
 
     /// Whether a policy can run on this super now.

@@ -299,12 +299,12 @@ pub fn dry_run(
     };
 
     let row = unstaged_row(slot, admitted, config, settled);
-    let mut shadow = Shadow::begin(state, slot, admitted.digest, &row);
+    let mut shadow = Shadow::begin(state, slot, admitted.digest, &row).with_limits(&group.read(State::latest_settings));
     let find = |policy: Digest| {
         if policy == admitted.digest {
             return Some(admitted.policy.clone());
         }
-        group.read(|state| policies.prepared(state, &policy, Purpose::Live))
+        group.read(|state| policies.prepared_for_trial(state, &policy))
     };
 
     let until = Instant::now() + DRY_TIME;

@@ -1,8 +1,7 @@
 //! Keeps supers of old releases out of a group whose leader raises the feature level without asking them.
 //!
-//! An old super would apply the raise, continue with its own rules, and so store a wrong state. It names no level in its
-//! messages, but neither does the previous release, which must work beside this one. So only a *fenced* replica refuses
-//! such supers. A replica is fenced from the moment at which
+//! An old super would apply the raise, continue with its own rules, and so store a wrong state. Its messages name a
+//! lower level, or none. A *fenced* replica refuses such supers. A replica is fenced from the moment at which
 //! - it starts with a stored cluster below [`FeatureLevel::OLDEST_LIVE`],
 //! - it is about to raise a cluster to that level,
 //! - it follows a fenced leader, or

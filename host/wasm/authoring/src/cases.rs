@@ -11,7 +11,10 @@
 use kernel::policies::interface::WasiAnswers;
 use kernel::policies::interface::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot};
 use kernel::{Settings, Standing};
-use policy::{Engine, Environment, Findings, Purpose, admit, check_description, prepare};
+use policy::{
+    Engine, Environment, Findings, Purpose, REHEARSAL_TIME, RehearsalFault, SyntheticRehearsal, admit,
+    check_description, prepare,
+};
 use serde_json::Value as Json;
 use toml::Spanned;
 
@@ -344,12 +347,7 @@ impl Case {
             return Err(self.error(message));
         }
 
-        let refused = |findings| CaseError::Refused {
-            name: self.name().into(),
-            position: self.source.position(self.keys.name.span().start),
-            config: config.clone(),
-            findings,
-        };
+        let refused = |findings| self.refusal(&config, findings);
         let limits = settings.policy_limits();
         let environment = Environment { wasi_answers: self.wasi_answers(), limits };
 
@@ -373,6 +371,32 @@ impl Case {
 
         let admitted = admit(engine, slot, component, &config, &limits).map_err(refused)?;
         self.run_rounds(slot, component, &config, settings, &admitted)
+    }
+
+    /// Whether the case's config and settings are meant to work in the rounds of a cluster.
+    pub fn suits_rehearsal(&self) -> bool {
+        !FaultKind::ALL.into_iter().any(|kind| self.expects(kind))
+    }
+
+    /// Rehearses a reward or ban policy as a super would, with the case's config and settings. Returns the first fault.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub fn rehearse(&self, engine: &Engine, slot: Slot, component: &[u8]) -> Result<Option<RehearsalFault>, CaseError> {
+        let config = self.config()?;
+        let settings = self.cluster_settings()?;
+        let environment = Environment::unstaged(settings.policy_limits());
+        let policy = prepare(engine, slot, component, &config, Purpose::Live, environment)
+            .map_err(|findings| self.refusal(&config, findings))?;
+
+        let rehearsal =
+            SyntheticRehearsal { slot, policy: &policy, config: &config, settings: &settings, classes: &[] };
+        Ok(rehearsal.run(REHEARSAL_TIME).fault)
+    }
+
+    fn refusal(&self, config: &str, findings: Findings) -> CaseError {
+        let position = self.source.position(self.keys.name.span().start);
+        CaseError::Refused { name: self.name().into(), position, config: config.into(), findings }
     }
 
     fn wasi_answers(&self) -> WasiAnswers {

@@ -69,6 +69,11 @@ impl Environment {
         Self { wasi_answers: state.wasi_answers(policy), limits: state.meta.settings.policy_limits() }
     }
 
+    /// Like [`Self::of`], with the limits that will apply when a candidate decides its first round.
+    pub fn of_candidate(state: &State, policy: &Digest) -> Self {
+        Self { limits: state.latest_settings().policy_limits(), ..Self::of(state, policy) }
+    }
+
     /// The environment of a component outside of any cluster. It runs as if this release had staged it.
     pub const fn unstaged(limits: LimitSettings) -> Self {
         Self { wasi_answers: WasiAnswers::NEWEST, limits }

@@ -678,7 +678,7 @@ pub enum ScheduledKind {
     Unspecified = 0,
     /// An operator activated it, or rolled back.
     Scheduled = 1,
-    /// The host returns to the previous policy, because the active one failed too often.
+    /// The host returns to the previous policy, because the active one failed too often. Only below feature level 16.
     Returned = 2,
     /// An operator's emergency change, without the usual notice period.
     Emergency = 3,
@@ -3469,9 +3469,6 @@ pub struct FollowRequest {
     /// Log index up to which the caller has all sealed batches.
     #[prost(uint64, tag = "2")]
     pub after: u64,
-    /// Always set: the caller accepts refused records without their bodies.
-    #[prost(bool, tag = "3")]
-    pub takes_withheld: bool,
     /// Ranges of records of any incarnation, in CBOR. If set, the stream has only their batches, the newest first, and
     /// then ends.
     #[prost(bytes = "vec", optional, tag = "4")]
@@ -3511,9 +3508,6 @@ pub struct FetchRequest {
     /// Maximum time to wait until the record is sealed, ms.
     #[prost(uint64, tag = "3")]
     pub wait_ms: u64,
-    /// As in `FollowRequest`.
-    #[prost(bool, tag = "4")]
-    pub takes_withheld: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchAnswer {

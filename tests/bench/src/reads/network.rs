@@ -122,6 +122,7 @@ impl Network {
             ("node", key_of(&keys, 0)?.to_owned()),
             ("number", change.to_string()),
             ("owner", member_key(0).id().to_string()),
+            ("policy", self.reward_policy("active", "digest")?),
             ("records", format!("{genesis}:1-1")),
             ("round", round.to_string()),
             ("shadow", shadow),

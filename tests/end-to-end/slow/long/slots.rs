@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
-use std::process::{Command, Stdio};
 
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Process, Site, WebServer, find_program, get, program, run, run_ok, seal_record, start_super, stretched, until,
+    Process, Site, WebServer, find_program, get, run, run_ok, seal_record, start_super, stretched, until,
     wait_for_round, wait_for_rounds,
 };
 use kernel::policies::interface::Slot;
@@ -41,8 +40,17 @@ fn build(site: &Site, slot: Slot) {
 fn stage(site: &Site, slot: Slot, mistake: &str, option: &str) -> Value {
     let file = format!("{slot}.wasm");
     let config = json!({ "mistake": mistake }).to_string();
-    let printed =
-        site.run_ok(&["policy", "stage", slot.name(), &file, "--policy-config", &config, option, "--yes", "--json"]);
+    let printed = site.run_ok(&[
+        "policy",
+        "stage",
+        slot.name(),
+        &file,
+        "--policy-config",
+        &config,
+        option,
+        "--accept-warnings",
+        "--json",
+    ]);
     serde_json::from_str(&printed).unwrap()
 }
 
@@ -64,15 +72,6 @@ fn expect_reports(site: &Site, node: &Process, slot: Slot, (kind, words): (&str,
 
     let alert = format!("the {slot} policy my-{slot}");
     until(&alert, || get(&site.api, "/v1/status")["alerts"].to_string().contains(&alert).then_some(()));
-}
-
-/// `script` provides a terminal, at which nobody agrees.
-fn expect_question_before_refusing_most(site: &Site) {
-    let stage = r#""$PROGRAM" policy stage signing builtin:sign-basic --policy-config '{"max_bytes":1}' --activate"#;
-    let mut script = Command::new("script");
-    script.args(["-qfc", stage, "terminal.log"]).env("PROGRAM", program()).current_dir(&site.folder);
-    let printed = String::from_utf8(script.stdin(Stdio::null()).output().unwrap().stdout).unwrap();
-    assert!(["would refuse", "y/N", "nothing was changed"].iter().all(|part| printed.contains(part)), "{printed}");
 }
 
 #[test]
@@ -102,7 +101,6 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
     assert_eq!(stage(&site, Slot::Signing, "none", "--wait")["warnings"], json!([]));
     let dry_run = stage(&site, Slot::Signing, "trap", "--dry-run");
     assert!(dry_run["notes"].to_string().contains("no currency"), "{dry_run}");
-    expect_question_before_refusing_most(&site);
 
     for slot in Slot::ALL {
         let good = view(&site, slot)["active"]["digest"].take();
@@ -121,10 +119,10 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
                         .success()
                 );
                 expect_reports(&site, &signer, slot, (kind, words));
-                assert!(view(&site, slot)["scheduled"].is_null(), "an author has caused a rollback");
             } else {
                 expect_reports(&site, &leader, slot, (kind, words));
             }
+            assert!(view(&site, slot)["scheduled"].is_null(), "a fault has caused a rollback");
 
             site.run_ok(&["policy", "activate", good.as_str().unwrap()]);
             // On a busy machine, the good policy can exceed the time limit, and then has a failure of its own.

@@ -1,4 +1,4 @@
-//! Sets the ban policy of a super, reads which one is active, and checks that a failing one is replaced.
+//! Sets the ban policy of a super, reads which one is active, and checks that a failing one does no harm.
 
 use rustix::process::Signal;
 use serde_json::Value;
@@ -33,8 +33,7 @@ pub fn misbehave() -> String {
     repository_file("tests/support/misbehave/misbehave.wasm")
 }
 
-/// Changes the config file, reloads it, and waits until the new policy is active. The wait could miss a policy that
-/// fails and is replaced.
+/// Changes the config file, reloads it, and waits until the new policy is active.
 pub fn swap_policy(site: &Site, process: &Process, policy: &str) -> Value {
     let before = active_digest(&site.api);
     set_policy(site, policy);
@@ -50,7 +49,7 @@ pub fn confirm_policy(site: &Site, process: &Process, policy: &str) -> String {
 
     let (line, _) = process.wait_for_line_after(from, "the edit to wait", |line| line.contains("needs a confirmation"));
     let digest = line.rsplit_once("policy activate ").unwrap().1.split(' ').next().unwrap();
-    site.run_ok(&["policy", "activate", digest, "--yes"]);
+    site.run_ok(&["policy", "activate", digest, "--accept-warnings"]);
     digest.to_owned()
 }
 
@@ -69,9 +68,9 @@ fn wait_for_ban_slot(api: &str, from: u64, what: &str, is_wanted: impl Fn(&Value
     })
 }
 
-/// Activates failing policies, each of which the previous policy must replace. A case has an act of [`misbehave`], the kind
-/// of its fault, and words of the fault's message.
-pub fn check_replacements(cases: &[(&str, &str, &str)]) {
+/// Activates failing policies, and rolls each of them back. A case has an act of [`misbehave`], the kind of its
+/// fault, and words of the fault's message.
+pub fn check_faults(cases: &[(&str, &str, &str)]) {
     let folder = tempfile::tempdir().unwrap();
     let good = policy_config("builtin:ban-strikes", "{ warn = 2, suspend = 3, ban = 4, ban_rounds = 6 }");
     let config = format!("ping_timeout_ms = {}\n{good}", stretched(500));
@@ -86,17 +85,17 @@ pub fn check_replacements(cases: &[(&str, &str, &str)]) {
         let from = last_round(&site.api) + 1;
         replaced = confirm_policy(&site, &process, &policy_config(&misbehave(), &format!("{{ act = \"{act}\" }}")));
 
-        // After three faults in ten rounds, the previous policy becomes active automatically.
         let (failed, slot) = wait_for_ban_slot(&site.api, from, &format!("the fault {kind} of {act}"), |slot| {
             slot["policy"] != last_good && slot["fault"]["kind"] == *kind
         });
         assert!(slot["fault"]["message"].as_str().unwrap().contains(words), "{slot}");
+        site.run_ok(&["policy", "rollback", "ban", "--accept-warnings"]);
         wait_for_ban_slot(&site.api, failed, "the previous policy", |slot| slot["policy"] == last_good);
     }
 
-    let (code, text) = run_err(&site.folder, &["policy", "activate", &replaced]);
+    let (code, text) = run_err(&site.folder, &["policy", "activate", &replaced, "--yes"]);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(code == 2 && text.contains("was replaced automatically"), "{text}");
+    assert!(code == 1 && text.contains("has rolled this policy back"), "{text}");
 
     for name in ["f-1", "f-2"] {
         assert_no_strike(&site.api, name, first..);

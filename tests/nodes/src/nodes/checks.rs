@@ -219,9 +219,10 @@ async fn enforced_checks_decide_who_is_paid_survive_a_faulty_component_and_pass_
     let ProposalResult::Scheduled(Scheduled { first_round, .. }) = outcome else { panic!("{outcome:?}") };
     result(&followers[0], CheckOutcome::Unknown, "the check component failed").await;
 
-    let is_back =
-        |state: &State| (state.meta.settled > first_round && state.active(Slot::Check)?.0 == before).then_some(());
-    until(&super_1, "the automatic rollback", is_back).await;
+    until(&super_1, "six faults", |state| (state.slot(Slot::Check).row.faults.len() >= 6).then_some(())).await;
+    assert_eq!(part.group.read(|state| state.slot(Slot::Check).row.target()), Some(faulty));
+    operate(&super_1, Operation::Rollback(Slot::Check)).await;
+    until(&super_1, "the rollback", |state| (state.active(Slot::Check)?.0 == before).then_some(())).await;
     all_earn(&super_1, &followers, part.group.read(|state| earned(state, key(0).id()))).await;
 
     let backup = backup(&super_1);

@@ -7,10 +7,6 @@ use serde_json::Value;
 
 use super::*;
 
-async fn operate(node: &Node, operation: Operation) -> Reply {
-    decide(&group(node), operation).await.unwrap()
-}
-
 /// Stages the reward policy with another config. It is ready, but not active.
 async fn stage(node: &Node) -> Digest {
     let upload = group(node).read(|state| {

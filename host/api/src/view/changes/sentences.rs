@@ -102,6 +102,7 @@ impl Sentence {
                 nodes("labels", format!("set {} for {}", keys.join(", "), pluralize(members, "node", "nodes")))
             }
             S::PayPause => points("pay_pause", "accepted that the reward policy pays nothing for now".into()),
+            S::Deductions => points("deductions", format!("accepted that the reward policy has taken {to} points")),
             S::Page(name) if to.is_empty() => cluster("page", format!("cleared the {name} of the first page")),
             S::Page(name) => cluster("page", format!("set the {name} of the first page to: {to}")),
             S::RestoreConfirmed => cluster("restore", "confirmed the restore from a backup".into()),

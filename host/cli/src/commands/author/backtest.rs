@@ -154,10 +154,12 @@ impl Backtest {
         }
 
         let score = self.empty_score(history.rounds(), history.settings().interval_ms);
-        let run = |policy: &Option<Candidate>| match policy {
-            Some(policy) => Run::on_history(state.clone(), policy.row(), self.rules(), score.clone()),
+        let runs = Vec::from_iter(policies.iter().map(|policy| match policy {
+            Some(policy) => {
+                Run::on_history(state.clone(), policy.row(), history.settings(), self.rules(), score.clone())
+            }
             None => Run::recorded(state.clone(), score.clone()),
-        };
+        }));
         let plan = runner::Plan { rounds: history.rounds(), threads: self.threads, compares_guard: true };
 
         let mut unchecked_rounds = 0;
@@ -173,7 +175,7 @@ impl Backtest {
                 }
             }
         });
-        let runs = plan.run(policies.iter().map(run).collect(), &mut steps, &library)?;
+        let runs = plan.run(runs, &mut steps, &library)?;
         drop(steps);
         note_missing_checks(&policies, unchecked_rounds, "choose rounds with checks with --from and --to");
         for (name, rounds) in rounds_without.iter().filter(|(_, rounds)| **rounds > 0) {

@@ -8,7 +8,7 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
-use commands::text::{note, pairs, sentences};
+use commands::text::{note, pairs};
 use config::{Component, PolicySource};
 use kernel::Settings;
 use kernel::checks::exchange::{self, Request, Seed};
@@ -25,6 +25,8 @@ use crate::commands::author::component::{
 };
 
 /// Check whether nodes would accept a component: prints `ok` and the digests, or each problem with a fix
+///
+/// A reward or ban policy is also rehearsed on simulated rounds, and a fault in them fails the command.
 ///
 /// This command sends nothing. To try a check on a real service, run `pingward check URL --component FILE`.
 #[derive(Debug, Args)]
@@ -75,9 +77,13 @@ impl Check {
         let rehearsal =
             SyntheticRehearsal { slot, policy: &admitted.policy, config: &config, settings: &settings, classes: &[] };
         let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = rehearsal.run(REHEARSAL_TIME);
+        if let Some(fault) = fault {
+            let hint =
+                "correct the policy or its config; if your cluster has other limits, give them with --set KEY=VALUE";
+            return Err(Failure::new(fault.to_string(), hint).at(location));
+        }
         let rehearsed =
             Rehearsed { simulated_rounds: Some(rounds), reached_ban, pay_period_ms, ..Rehearsed::default() };
-        let warnings: Vec<String> = fault.iter().map(ToString::to_string).collect();
 
         let mut answer = description_json(description);
         if let Some(fields) = answer.as_object_mut() {
@@ -88,7 +94,6 @@ impl Check {
                 ("config".into(), serde_json::from_str(&config).unwrap_or_default()),
                 ("config_digest".into(), admitted.config_digest.to_string().into()),
                 ("rehearsed".into(), to_json(&Slot::OF_ROUNDS.contains(&slot).then_some(rehearsed))),
-                ("warnings".into(), warnings.clone().into()),
             ]);
         }
 
@@ -108,13 +113,8 @@ impl Check {
             rows.push(("reasons", reasons_text(description)));
         }
 
-        self.output.print(&answer, |_| format!("ok\n{}{}", pairs(&rows), warnings_text(&warnings)))
+        self.output.print(&answer, |_| format!("ok\n{}", pairs(&rows)))
     }
-}
-
-/// The warnings of a policy's rehearsal, one per line.
-pub fn warnings_text(warnings: &[String]) -> String {
-    warnings.iter().map(|warning| sentences(&format!("warning: {warning}"))).collect()
 }
 
 /// If a component failed the self-test, shows which members cause the fault.

@@ -29,6 +29,9 @@ const CASES_FILE: &str = "cases.toml";
 /// replies of services, and nothing is sent. Cases are TOML: `policy new` writes examples, and `pingward policy capture`
 /// writes a recorded round as a case. If a reward or ban policy fails unexpectedly, the fewest members that cause the
 /// fault are shown, and written as a case in the project, or beside the component.
+///
+/// When all cases pass, a reward or ban policy is rehearsed as in `pingward policy check`, with the config and the
+/// settings of the first case that expects no fault. A fault in the rehearsal fails the command.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy test my-ban-rule      # build the project, and run its cases
@@ -66,6 +69,7 @@ impl Test {
         let runner =
             CaseRunner { engine: &engine, slot, bytes: &bytes, source: &self.file, config, output: self.output };
         let is_table = self.output.output == Format::Table;
+        let rehearsed = cases.iter().find(|case| Slot::OF_ROUNDS.contains(&slot) && case.suits_rehearsal()).cloned();
         let report = runner.run(file, cases, |_| is_table)?;
 
         if !is_table {
@@ -73,6 +77,9 @@ impl Test {
             print(&format!("{:#}\n", json!({ "slot": slot.name(), "failed": report.failed(), "cases": rows })))?;
         }
         report.require_passed()?;
+        if let Some(case) = rehearsed {
+            runner.rehearse(&report.file, case)?;
+        }
         if is_table {
             print(&format!("{}, all as expected\n", pluralize(&report.total(), "case", "cases")))?;
         }
@@ -162,12 +169,28 @@ impl CaseRunner<'_> {
         Ok(CaseReport { file, results })
     }
 
-    fn run_case(&self, file: &Path, case: Case) -> Result<CaseResult, Failure> {
-        let case = match &self.config {
+    /// Fails if the policy has a fault in a rehearsal with the config and the settings of `case`.
+    fn rehearse(&self, file: &Path, case: Case) -> Result<(), Failure> {
+        let case = self.configured(case);
+        let found = case.rehearse(self.engine, self.slot, self.bytes).map_err(|error| case_failure(&error, file))?;
+        let Some(fault) = found else { return Ok(()) };
+
+        let hint = format!(
+            "correct the policy or its config; if your cluster has other limits, add them to `settings` of the case `{}`",
+            printable(case.name())
+        );
+        Err(Failure::new(printable(&fault.to_string()), hint).at(self.source.display().to_string()))
+    }
+
+    fn configured(&self, case: Case) -> Case {
+        match &self.config {
             Some(config) => case.with_config(config.clone()),
             None => case,
-        };
-        let error = match case.run(self.engine, self.slot, self.bytes) {
+        }
+    }
+
+    fn run_case(&self, file: &Path, case: Case) -> Result<CaseResult, Failure> {
+        let error = match self.configured(case).run(self.engine, self.slot, self.bytes) {
             Ok(result) => return Ok(result),
             Err(error) => error,
         };

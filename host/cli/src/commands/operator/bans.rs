@@ -13,7 +13,6 @@ use commands::options::duration::duration_ms;
 use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::options::values::reason;
-use commands::options::values::time_ms;
 use commands::text::{Columns, duration_text, field, name_or_key, note, pluralize, short, time};
 use http::Method;
 use kernel::{Digest, IdPrefix};
@@ -21,7 +20,8 @@ use serde_json::Value;
 
 use super::policy::find::find_policy;
 use super::selection::{self, Keys, Selection};
-use super::units::{interval_ms, rounds_for, settled_round};
+use super::start::{Start, start};
+use super::units::{interval_ms, rounds_for};
 
 /// Number of nodes that a cure names.
 const NAMED_NODES: usize = 3;
@@ -210,35 +210,6 @@ pub struct BanLift {
     connection: ConnectionOptions,
 }
 
-/// The beginning of a period that lasts until now.
-#[derive(Clone, Copy, Debug)]
-enum Start {
-    Round(u64),
-    AgoMs(u64),
-    AtMs(u64),
-}
-
-impl Start {
-    async fn first_round(self, api: &ApiClient) -> Result<u64, Failure> {
-        match self {
-            Self::Round(round) => Ok(round),
-            Self::AgoMs(ms) => {
-                let settled = settled_round(api).await?;
-                let rounds = rounds_for(api, ms).await?;
-                Ok(settled.saturating_sub(rounds))
-            }
-            Self::AtMs(ms) => first_round_since(api, ms).await,
-        }
-    }
-}
-
-fn start(text: &str) -> Result<Start, &'static str> {
-    if let Ok(ms) = time_ms(text) {
-        return Ok(Start::AtMs(ms));
-    }
-    text.parse().map(Start::Round).or_else(|_| duration_ms(text).map(Start::AgoMs))
-}
-
 impl BanLift {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
@@ -276,27 +247,6 @@ fn lifted_text(answer: &Changed, since: Option<u64>, dry_run: bool) -> String {
         None if dry_run => format!("this would give {nodes} a good standing"),
         None => format!("lifted: good standing for {nodes}"),
     }
-}
-
-/// The first stored round that was settled at or after a time. Rounds may have paused, or had another length.
-async fn first_round_since(api: &ApiClient, time_ms: u64) -> Result<u64, Failure> {
-    let mut earlier = 0;
-    let mut upper = settled_round(api).await?;
-    let mut found = None;
-
-    while earlier < upper {
-        let middle = earlier.midpoint(upper);
-        let page: view::Rounds = api.read(&format!("/v1/rounds?limit=1&after={middle}")).await?;
-        match page.rounds.first() {
-            Some(round) if round.time_ms < time_ms => earlier = round.round,
-            next => {
-                found = next.map(|round| round.round).or(found);
-                upper = middle;
-            }
-        }
-    }
-
-    found.ok_or_else(|| Failure::usage("no round has ended since --from", "name a time at which the policy was active"))
 }
 
 /// Finds a policy's digest by the digest, by at least 8 digits of it as tables show them, or by the policy's name. A

@@ -1,5 +1,6 @@
-//! The command `compensate`: pays the lines of a file, or shows what it would pay.
+//! The command `compensate`: pays the lines of a file or gives deductions back, or shows what it would pay.
 
+mod deductions;
 pub mod file;
 mod table;
 
@@ -23,6 +24,8 @@ use kernel::points::compensate::content_key;
 use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
+use self::deductions::Refund;
+use super::start::{Start, start};
 use crate::list_file::names;
 
 const ROUTE: &str = "/v1/compensations";
@@ -39,8 +42,15 @@ const AGAIN_ADVICE: &str =
 ///
 /// No later file pays a node for the same round, unless you add --again. A line that was paid before is left out, so you can
 /// add lines to a file and repeat the command. A line with other points than were paid is refused.
+///
+/// With --policy instead of a file, the command gives back the points that this reward policy has taken. It leaves out
+/// what was given back before, so you can repeat it.
 #[derive(Debug, Args)]
-#[command(after_help = "Example of a CSV file:
+#[command(after_help = "Examples:
+  pingward compensate lost.csv --dry-run
+  pingward compensate --policy 8a88e3dd --from 2h --reason \"the check was wrong\"
+
+Example of a CSV file:
   node,points,round,reason
   follower-1,30,120,banned by mistake
   8a88e3dd,10,121,\"our network, not theirs\"
@@ -53,8 +63,14 @@ Example of a TOML file:
   reason = \"banned by mistake\"")]
 pub struct Compensate {
     /// The file: TOML if its name ends in .toml, otherwise CSV
-    #[arg(value_name = "FILE|-")]
-    file: PathBuf,
+    #[arg(value_name = "FILE|-", required_unless_present = "policy")]
+    file: Option<PathBuf>,
+    /// Give back the deductions of this reward policy: its digest, at least 8 digits of it, or a name, which means the one staged last
+    #[arg(long, value_name = "DIGEST", conflicts_with_all = ["file", "again"])]
+    policy: Option<String>,
+    /// Only the deductions from this round or time on, or those of the last minutes, hours or days, such as 2h
+    #[arg(long = "from", value_name = "ROUND|DURATION|TIME", value_parser = start, conflicts_with = "file")]
+    since: Option<Start>,
     /// Reason for the change log; each line also has its own reason
     #[arg(long, value_parser = reason, default_value = "compensation")]
     reason: String,
@@ -72,6 +88,27 @@ pub struct Compensate {
 
 impl Compensate {
     pub async fn run(self) -> Result<(), Failure> {
+        let Self { file, policy, since, reason, again, dry_run, confirm, connection } = self;
+        match (file, policy) {
+            (Some(file), _) => FilePayment { file, reason, again, dry_run, confirm, connection }.run().await,
+            (None, Some(policy)) => Refund { policy, since, reason, dry_run, confirm, connection }.run().await,
+            (None, None) => unreachable!("clap requires a file or a policy"),
+        }
+    }
+}
+
+/// The options for paying the lines of a file.
+struct FilePayment {
+    file: PathBuf,
+    reason: String,
+    again: bool,
+    dry_run: bool,
+    confirm: ConfirmOptions,
+    connection: ConnectionOptions,
+}
+
+impl FilePayment {
+    async fn run(self) -> Result<(), Failure> {
         let file::Payments { lines, ignored_columns } = file::read(&self.file)?;
         if !ignored_columns.is_empty() {
             let note = format!("note: these columns are ignored: {}\n", names(&ignored_columns));
@@ -268,15 +305,18 @@ impl Compensate {
 
     fn body(&self, payments: Vec<Compensation>) -> CompensateBody {
         let key = if self.again { None } else { Some(content_key(&payments)) };
-        let line = |Compensation { node, points, round, reason }| CompensateLine {
-            node: node.to_string(),
-            points: points.0,
-            round: round.0,
-            reason: Some(reason),
-        };
-        let lines = payments.into_iter().map(line).collect();
-        CompensateBody { lines, reason: self.reason.clone(), key, dry_run: false }
+        request_body(payments, &self.reason, key)
     }
+}
+
+fn request_body(payments: Vec<Compensation>, reason: &str, key: Option<String>) -> CompensateBody {
+    let line = |Compensation { node, points, round, reason }| CompensateLine {
+        node: node.to_string(),
+        points: points.0,
+        round: round.0,
+        reason: Some(reason),
+    };
+    CompensateBody { lines: payments.into_iter().map(line).collect(), reason: reason.into(), key, dry_run: false }
 }
 
 /// A line of the file, with the result of the dry run.

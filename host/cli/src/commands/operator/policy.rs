@@ -5,6 +5,7 @@ mod activate;
 mod apply;
 mod approve;
 pub mod approvers;
+mod concerns;
 pub mod find;
 mod readiness;
 mod restore_file;
@@ -21,7 +22,7 @@ use api::view::{EffectiveFrom, HeldMember, MemberSummary, PoliciesView, PolicyVi
 use clap::{Args, Subcommand};
 use commands::block_on;
 use commands::failure::Failure;
-use commands::options::confirm::ConfirmOptions;
+use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadOptions;
 use commands::options::values::{reason, slot};
@@ -32,10 +33,11 @@ use kernel::policies::interface::Slot;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use self::activate::{Activate, confirm_swap, handover_text};
+use self::activate::{Activate, handover_text};
 use self::apply::Apply;
 use self::approve::{Approve, approve_command, count_text, signers_line, signers_text, with_approve_hint};
 use self::approvers::Approvers;
+use self::concerns::confirm_stored;
 use self::restore_file::RestoreFile;
 use self::shadow::ShadowPolicy;
 use self::stage::Stage;
@@ -211,12 +213,12 @@ fn approvals_remark(slot: Slot, place: &str, policy: &PolicyView) -> String {
     }
 }
 
-/// Apply the bans that are paused, or confirm that the pay is meant to pause
+/// Apply the bans that are paused, or confirm large deductions or a pause of the pay
 ///
 /// When a policy suspends or bans more nodes than the guardrails allow over time, its further suspensions and bans are
 /// paused. This command confirms that the policy is right. To reject them, use `pingward policy rollback`.
 ///
-/// In the reward slot, it ends the alert `pay_stopped` until the next pay.
+/// In the reward slot, it ends the alert `large_deductions`, and `pay_stopped` until the next pay.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy accept ban --dry-run
@@ -252,7 +254,9 @@ impl AcceptPolicy {
         }
 
         let message = match self.slot {
-            Slot::Reward => "accepted: until the next pay, no alert says that the pay has stopped".into(),
+            Slot::Reward => {
+                "accepted: no alert reports the deductions so far, or a pause that lasts until the next pay".into()
+            }
             slot if was_held => {
                 let names =
                     if total > 0 { format!(", for {}", HeldMember::names(&held, total)) } else { String::new() };
@@ -288,6 +292,8 @@ fn held_text(held: &[HeldMember], total: usize) -> String {
 /// If an activation is only scheduled, it is cancelled, and the active policy stays. Otherwise the previous policy
 /// returns, and a further rollback changes nothing. To bring back a policy that was rolled back, use
 /// `pingward policy activate`. If the cluster has approvers, the previous policy needs their approval too.
+///
+/// The super first tries the previous policy, as `pingward policy activate` does, and a concern stops the command.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:
   pingward policy rollback ban --reason \"it bans every node\"")]
@@ -299,7 +305,7 @@ pub struct Rollback {
     #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
     reason: String,
     #[command(flatten)]
-    confirm: ConfirmOptions,
+    accept: AcceptOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -312,10 +318,14 @@ impl Rollback {
 
         let policies: PoliciesView = api.read("/v1/policies").await?;
         let before = policies.slots.get(self.slot);
-        if before.scheduled.is_none()
-            && let Some(previous) = rollback_target(before)
+        // No policy goes live through a cancellation, or through a repeat of a rollback that is scheduled.
+        if let Some(previous) = before.rollback_target()
+            && before
+                .scheduled
+                .as_ref()
+                .is_none_or(|next| !next.cancellable && next.digest.as_ref() != Some(&previous.digest))
         {
-            confirm_swap(&api, self.slot, &previous.digest, self.confirm).await?;
+            confirm_stored(&api, self.slot, &previous.digest, self.accept).await?;
         }
 
         let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
@@ -330,10 +340,6 @@ impl Rollback {
     }
 }
 
-fn rollback_target(slot: &SlotView) -> Option<&PolicyView> {
-    slot.previous.as_ref().filter(|_| !slot.rolled_back)
-}
-
 /// Describes the effect of a rollback. `before` is the slot before the request.
 fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> String {
     let name = |policy: Option<&PolicyView>| {
@@ -342,7 +348,7 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
     let round = answer.round;
     let active = name(before.active.as_ref());
     let previous = name(before.previous.as_ref());
-    let target = rollback_target(before);
+    let target = before.rollback_target();
 
     match &before.scheduled {
         Some(next) if next.returned => {
@@ -455,6 +461,7 @@ ban: staged policy cc: approved by alice, bob
             kind: Some("fuel".into()),
             message: Some("it never ends".into()),
             replaced: true,
+            faulty_rounds: None,
             stays_because: None,
         }];
 

@@ -336,17 +336,16 @@ async fn a_reload_is_due_until_it_succeeds_even_after_a_restart() {
 #[test]
 fn a_shortened_list_ends_with_the_total() {
     let pool = view(PoolState::Current, &[entry(1, "192.0.2.1"), entry(2, "192.0.2.2"), entry(3, "192.0.2.3")]);
-    let text = pool_text(&pool, &Selection::default(), Some(1));
+    let text = pool_text(&pool.sample(1), &Selection::default());
     assert_eq!(text.lines().count(), 4);
     assert!(text.ends_with("and 2 more; a pipe or --json gets all\n3 nodes after round 9\n"), "{text}");
-    assert_eq!(pool_text(&pool.sample(1), &Selection::default(), Some(1)), text);
 }
 
 #[test]
 fn the_list_says_when_it_is_empty_or_old() {
     let mut pool = view(PoolState::Current, &[entry(1, "192.0.2.1")]);
     assert!(
-        pool_text(&pool, &Selection::default(), None)
+        pool_text(&pool, &Selection::default())
             .ends_with("0      http    192.0.2.1:80  -     -\n1 node after round 9\n")
     );
 
@@ -354,16 +353,16 @@ fn the_list_says_when_it_is_empty_or_old() {
     pool.old = Some(OldPoolView::new(kernel::RoundId(7), 0, OldReason::Unchecked));
     pool.entries[0].old = true;
     for words in ["192.0.2.1:80 (old)", "1 of them without a current pass", "old, from round 7"] {
-        assert!(pool_text(&pool, &Selection::default(), None).contains(words), "{words}");
+        assert!(pool_text(&pool, &Selection::default()).contains(words), "{words}");
     }
 
     let selection = Selection { class: Some(2), labels: vec!["country=DE".parse().unwrap()], ..Selection::default() };
     assert!(
-        pool_text(&view(PoolState::Stale, &[]), &selection, None)
+        pool_text(&view(PoolState::Stale, &[]), &selection)
             .starts_with("no node of class 2 with country=DE is in the pool")
     );
-    assert!(pool_text(&view(PoolState::Stale, &[]), &Selection::default(), None).contains("may be old"));
-    assert!(pool_text(&view(PoolState::Off, &[]), &Selection::default(), None).contains("checks.mode observe"));
+    assert!(pool_text(&view(PoolState::Stale, &[]), &Selection::default()).contains("may be old"));
+    assert!(pool_text(&view(PoolState::Off, &[]), &Selection::default()).contains("checks.mode observe"));
 }
 
 #[test]

@@ -8,9 +8,10 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, short};
 
-/// Show each node's balance, claims, payouts and penalties
+/// Show each node's balance, claims, payouts, penalties and deductions
 ///
 /// The balance is the earned points that are neither claimed nor paid out. JSON and --sort call it `earned`.
+/// Penalties follow claims that were too high, and deductions are the points that a reward policy has taken.
 /// `pingward earnings` shows what a node earned in a period.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -39,7 +40,7 @@ fn rewards_text(answer: &view::Rewards) -> String {
     let has_addresses = answer.rewards.iter().any(|row| row.address.is_some());
     let has_payouts = answer.rewards.iter().any(|row| row.paid_out > 0);
 
-    let mut headings = vec!["name", "key", "balance", "claimed", "penalties"];
+    let mut headings = vec!["name", "key", "balance", "claimed", "penalties", "deductions"];
     if has_payouts {
         headings.push("paid out");
     }
@@ -50,8 +51,8 @@ fn rewards_text(answer: &view::Rewards) -> String {
     let mut columns = Columns::new(&headings);
     for row in &answer.rewards {
         let claimed = row.claimed.saturating_sub(row.paid_out);
-        let mut cells =
-            vec![field(&row.name), short(&row.node), field(&row.earned), field(&claimed), field(&row.penalties)];
+        let mut cells = vec![field(&row.name), short(&row.node)];
+        cells.extend([row.earned, claimed, row.penalties, row.deductions].iter().map(field));
         if has_payouts {
             cells.push(field(&row.paid_out));
         }
@@ -74,13 +75,13 @@ mod tests {
 
     #[test]
     fn rewards_end_with_the_total() {
-        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 14, "penalties": 1,
+        let answer = json!({ "rewards": [{ "node": KEY, "name": "a", "address": null, "earned": 30, "claimed": 14, "penalties": 1, "deductions": 4,
             "claimed_to_wallets": 5, "paid_out": 9 }], "total_issued": 45 });
         check(
             &rewards_text(&decode(&answer).unwrap()),
             "
-name  key       balance  claimed  penalties  paid out
-a     8a88e3dd  30       5        1          9
+name  key       balance  claimed  penalties  deductions  paid out
+a     8a88e3dd  30       5        1          4           9
 total earned: 45
 ",
         );

@@ -3,12 +3,11 @@
 use api::text::{set_command, stage_command};
 use api::view::{PoliciesView, PolicyView, SettingsView};
 use config::{Component, Config, PolicySource, builtin};
+use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::policies::interface::Slot;
-use kernel::{Digest, Settings};
 
 use super::Finding;
-use crate::text::unquoted;
 
 const CHECK: &str = "config";
 
@@ -18,14 +17,14 @@ pub(super) fn check(config: &Config, settings: &SettingsView, policies: &Policie
         let view = policies.slots.get(slot);
         let policy = view.scheduled.as_ref().map_or(view.active.as_ref(), |scheduled| scheduled.policy.as_ref());
         findings.extend(compare_policy(config, slot, policy));
-        findings.extend(policy.and_then(|policy| other_version(config, slot, policy)));
+        findings.extend(policy.and_then(|policy| earlier_version(slot, policy)));
     }
     findings
 }
 
 fn compare_settings(config: &Config, view: &SettingsView) -> Vec<Finding> {
     let compare = |(key, in_file): (&str, String)| {
-        let in_cluster = latest_value(view, key).filter(|value| *value != in_file)?;
+        let in_cluster = view.latest(key).filter(|value| *value != in_file)?;
         Some(if config.configured_settings.iter().any(|(named, _)| named == key) {
             differs(key, &in_file, &in_cluster, &set_command(key, &in_file))
         } else {
@@ -33,14 +32,6 @@ fn compare_settings(config: &Config, view: &SettingsView) -> Vec<Finding> {
         })
     };
     config.settings.entries().into_iter().filter_map(compare).collect()
-}
-
-fn latest_value(view: &SettingsView, key: &str) -> Option<String> {
-    if let Some(next) = view.next_versions.as_ref().filter(|_| key == Settings::ACCEPT_VERSIONS) {
-        return Some(next.accept_versions.clone());
-    }
-    let value = view.next.as_ref().and_then(|next| next.settings.get(key)).or_else(|| view.settings.get(key))?;
-    Some(unquoted(value))
 }
 
 fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> Option<Finding> {
@@ -69,28 +60,23 @@ fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> O
 
 fn names_component(source: &PolicySource, policy: &PolicyView) -> bool {
     match &source.component {
-        Component::Builtin(name) => policy.name.as_ref() == Some(name),
+        Component::Builtin(name) => policy.is_builtin(name),
         Component::File(path) => config::input::read_bytes(path, COMPONENT_BYTES as u64)
             .is_ok_and(|bytes| policy.component == Digest::of(&bytes)),
     }
 }
 
-/// Reports a component with the name of a builtin and other bytes, unless the file asks for exactly these.
-fn other_version(config: &Config, slot: Slot, policy: &PolicyView) -> Option<Finding> {
-    let name = builtin::find(policy.name.as_ref()?)?.name;
-    let is_own =
-        |source: &PolicySource| matches!(source.component, Component::File(_)) && names_component(source, policy);
-    if builtin::is_builtin(name, &policy.component.known()?) || config.policies.get(&slot).is_some_and(is_own) {
+/// Reports a builtin of which this release has a newer version.
+fn earlier_version(slot: Slot, policy: &PolicyView) -> Option<Finding> {
+    let name = policy.name.as_ref()?;
+    if !builtin::is_earlier_version(&policy.component.known()?) {
         return None;
     }
 
-    let source = PolicySource { component: Component::Builtin(name.into()), config: policy.config.to_string() };
-    let detail = format!("the cluster runs an earlier version of builtin:{name}, or another build of it");
-    Some(Finding::warning(
-        "policy",
-        detail,
-        format!("for this release's version, run: {}", stage_command(slot, &source)),
-    ))
+    let source = PolicySource { component: Component::Builtin(name.clone()), config: policy.config.to_string() };
+    let detail = format!("the cluster runs an earlier version of builtin:{name}");
+    let hint = format!("for this release's version, run: {}", stage_command(slot, &source));
+    Some(Finding::warning("policy", detail, hint))
 }
 
 fn differs(key: &str, in_file: &str, in_cluster: &str, command: &str) -> Finding {
@@ -112,19 +98,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_earlier_version_of_a_builtin_is_reported_but_is_no_difference() {
-        let config = config::parse("node.toml".as_ref(), "node.role = \"super\"", &[]).unwrap();
-        let policy = |component: &[u8]| PolicyView {
+    fn an_earlier_version_of_a_builtin_is_reported_and_a_copy_with_its_name_is_a_difference() {
+        let text = "node.role = 'super'\npolicy.reward.config = { points_per_round = 7 }";
+        let config = config::parse("node.toml".as_ref(), text, &[]).unwrap();
+        let policy = |component: Digest| PolicyView {
             name: Some(builtin::REWARD.name.into()),
-            component: Digest::of(component).into(),
-            config: serde_json::from_str(builtin::REWARD.config).unwrap(),
-            config_digest: Digest::of(builtin::REWARD.config.as_bytes()).into(),
+            component: component.into(),
+            config: serde_json::json!({ "points_per_round": 7 }),
+            config_digest: Digest::of(br#"{"points_per_round":7}"#).into(),
             ..PolicyView::default()
         };
+        let earlier =
+            policy("sha256:73e6ccd3447d69052249c0d1ccafa9558cf1d2228b3a96fc2432c18ceea98eb8".parse().unwrap());
+        let copy = policy(Digest::of(b"a copy"));
 
-        assert!(other_version(&config, Slot::Reward, &policy(builtin::REWARD.component)).is_none());
-        assert!(compare_policy(&config, Slot::Reward, Some(&policy(b"earlier"))).is_none());
-        let hint = other_version(&config, Slot::Reward, &policy(b"earlier")).unwrap().hint.unwrap();
-        assert!(hint.ends_with(r#"reward builtin:reward-flat --policy-config '{"points_per_round":10}' --activate"#));
+        assert!(earlier_version(Slot::Reward, &policy(Digest::of(builtin::REWARD.component))).is_none());
+        assert!(compare_policy(&config, Slot::Reward, Some(&earlier)).is_none());
+        let hint = earlier_version(Slot::Reward, &earlier).unwrap().hint.unwrap();
+        assert!(hint.ends_with(r#"reward builtin:reward-flat --policy-config '{"points_per_round":7}' --activate"#));
+
+        assert!(compare_policy(&config, Slot::Reward, Some(&copy)).is_some());
+        assert!(earlier_version(Slot::Reward, &copy).is_none());
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use api::directory::{Directory, ValidatorEntry};
 use api::problem::Code;
 use api::typed::Typed;
-use api::view::{Alert, AlertCode, HistoryReach, NodeState, OwnStatus, PoliciesView, ServiceView, StateView, Status};
+use api::view::{
+    Alert, AlertCode, HistoryReach, NodeState, OwnStatus, PoliciesView, PreviousPolicy, ServiceView, StateView, Status,
+};
 use config::{Config, PeerAddress, Role};
 use follower::role::messages::{Explanation, explain_admission};
 use futures_util::future::join_all;
@@ -243,11 +245,13 @@ async fn check_rules(
 fn earlier_failures(policies: &PoliciesView, alerts: &[Alert]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for slot in Slot::ALL {
-        let failures = policies.slots.get(slot).failures.iter();
-        for failure in failures.filter(|failure| failure.replaced || failure.is_deterministic()) {
+        let view = policies.slots.get(slot);
+        let previous = view.rollback_target().map(PreviousPolicy::from);
+        for failure in view.failures.iter().filter(|failure| failure.replaced || failure.is_deterministic()) {
             let headline = failure.headline(slot);
             if !alerts.iter().any(|alert| alert.summary.starts_with(&headline)) {
-                findings.push(Finding::warning("policy", failure.summary(slot), failure.hint(slot)));
+                let hint = failure.hint(slot, previous.as_ref()).to_string();
+                findings.push(Finding::warning("policy", failure.summary(slot), hint));
             }
         }
     }

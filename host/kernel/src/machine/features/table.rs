@@ -408,6 +408,10 @@ features! {
     Readings = 15,
     /// A restore gives the earlier incarnation an end, and an admin can reopen one of its validator sets.
     IncarnationEnds = 15,
+
+    // Release 0.17.0
+    /// Only an operator rolls a policy back. The state has the rolled-back policies, the rounds of faults, the deductions, and the calls that needed most of their fuel.
+    GuardedPolicies = 16,
 }
 
 #[cfg(test)]

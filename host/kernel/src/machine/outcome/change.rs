@@ -244,6 +244,9 @@ pub enum ChangeSubject {
     /// An operator confirmed that the reward policy is meant to pay nothing for now.
     #[n(43)]
     PayPause,
+    /// An operator accepted large deductions.
+    #[n(242)]
+    Deductions,
     /// The text of the first page with this name.
     #[n(35)]
     Page(#[n(0)] String),
@@ -327,6 +330,7 @@ impl fmt::Display for ChangeSubject {
             Self::Labels(node) => write!(f, "labels of {node}"),
             Self::LabelTable { keys, members } => write!(f, "labels {} of members ({members})", keys.join(", ")),
             Self::PayPause => f.write_str("pause of the pay"),
+            Self::Deductions => f.write_str("deductions"),
             Self::Page(name) => write!(f, "page {name}"),
             Self::RestoreConfirmed => f.write_str("restore confirmed"),
             Self::MissingRounds(node) => write!(f, "rounds of validator {node}"),

@@ -10,6 +10,7 @@ use crate::operator::names::NamedOperator;
 use crate::operator::page::Page;
 use crate::points::compensate::CompensationKeys;
 use crate::points::statement::StatementLink;
+use crate::policies::FuelUse;
 use crate::policies::approval::Approvers;
 use crate::policies::approval::changes::ChangeRequest;
 use crate::policies::interface::Tariff;
@@ -17,6 +18,7 @@ use crate::records::order::Counters;
 use crate::records::tenure::Tenure;
 use crate::round::SeatRow;
 use crate::round::shortening::Shortening;
+use crate::settlement::deductions::LargeDeductions;
 use crate::settlement::pay_flow::PayFlow;
 use crate::signed_requests::forgery::Forgery;
 use crate::supers::permits::Permit;
@@ -242,4 +244,13 @@ pub struct PolicyUsage {
     /// Most members in any round of the active reward policy, including absent ones; `None` below feature level 10.
     #[n(6)]
     pub most_members: Option<u32>,
+    /// The last call of the active reward policy that needed most of its fuel; `None` below feature level 16.
+    #[n(7)]
+    pub high_reward_fuel: Option<FuelUse>,
+    /// The same for the ban policy.
+    #[n(8)]
+    pub high_ban_fuel: Option<FuelUse>,
+    /// `None` once an operator has accepted them, and below feature level 16.
+    #[n(9)]
+    pub large_deductions: Option<LargeDeductions>,
 }

@@ -36,24 +36,37 @@ impl State {
 
     /// Fails if the member was paid for this round. The rejection has the line's own points if it was paid as it is.
     pub(super) fn check_line_is_new(&self, line: &Compensation) -> Result<(), Rejection> {
-        let all = self.paid_lines();
-        let paid_to = |node: NodeId| {
-            let wanted = (line.round, shorten(node));
-            let first = all.partition_point(|paid| (paid.round, paid.node) < wanted);
-            all.iter().skip(first).take_while(move |paid| (paid.round, paid.node) == wanted)
-        };
-
-        let former = self.members.get(&line.node).into_iter().flat_map(|member| member.former_keys());
-        let paid = former.map(|(key, _)| *key).chain([line.node]).flat_map(paid_to);
-        if let Some(paid) = paid.max_by_key(|paid| paid.points == line.points) {
-            return Err(Rejection::LinePaid { node: line.node, round: line.round, points: paid.points });
+        let paid = self.paid_for(line.node, line.round);
+        if let Some(points) = paid.max_by_key(|points| *points == line.points) {
+            return Err(Rejection::LinePaid { node: line.node, round: line.round, points });
         }
 
-        let dropped_through = all.first().filter(|_| all.len() >= limits::PAID_LINES).map(|oldest| oldest.round);
-        match dropped_through.max(self.meta.unknown_lines_through) {
+        match self.possibly_paid_through() {
             Some(through) if line.round <= through => Err(Rejection::PossiblyPaid { through }),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// The points of each line that a member was paid for a round, under any of its keys.
+    pub(super) fn paid_for(&self, node: NodeId, round: RoundId) -> impl Iterator<Item = Points> {
+        let all = self.paid_lines();
+        let former = self.members.get(&node).into_iter().flat_map(|member| member.former_keys());
+        former.map(|(key, _)| *key).chain([node]).flat_map(move |key| {
+            let wanted = (round, shorten(key));
+            let first = all.partition_point(|paid| (paid.round, paid.node) < wanted);
+            all.iter().skip(first).take_while(move |paid| (paid.round, paid.node) == wanted).map(|paid| paid.points)
+        })
+    }
+
+    pub(super) fn has_paid_lines_for(&self, round: RoundId) -> bool {
+        self.paid_lines().binary_search_by_key(&round, |paid| paid.round).is_ok()
+    }
+
+    /// Lines up to this round may have been paid, although the state does not have them.
+    pub(super) fn possibly_paid_through(&self) -> Option<RoundId> {
+        let all = self.paid_lines();
+        let dropped_through = all.first().filter(|_| all.len() >= limits::PAID_LINES).map(|oldest| oldest.round);
+        dropped_through.max(self.meta.unknown_lines_through)
     }
 
     /// Notes which lines an earlier feature level may have paid. No line can be paid before its round.

@@ -7,7 +7,6 @@ use crate::operator::config_file::FileReading;
 use crate::points::amounts::{Basis, Decimals, Price};
 use crate::points::payout::tests::{close_with, previewed, rate, with_address};
 use crate::points::payout::{CutOff, PayoutRequest};
-use crate::policies::RollbackObstacle;
 use crate::policies::interface::FaultKind;
 use crate::signed_requests::tests::{id, payload, sign, signed};
 use crate::transcripts::world::{SimulatedRound, World, policy};
@@ -77,7 +76,6 @@ fn no_rollback_leads_to_an_unapproved_policy() {
     world.active_after(2, None);
     assert!(lacks_signatures(world.operate("", Operation::Rollback(Slot::Reward)).reply));
     assert_eq!(world.active_after(5, Some(FaultKind::Trap)), Some(policy("all:1")));
-    assert_eq!(world.state.rollback_obstacle(Slot::Reward), Some(RollbackObstacle::Unapproved));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! updated last. A rollback takes the memory of the policy's own schema, if there is one. Without any, the policy gets
 //! zeros. The present memory is saved, unless the new policy goes on with it.
 //!
-//! Invariant: no rollback deletes anything, because nobody is asked. An activation can, after a [warning](Handover::warnings).
+//! Invariant: no rollback deletes anything. An activation can, after a [warning](Handover::warnings).
 
 use super::layout::{Fit, FitKind, Layout};
 use super::memories::{Memories, PresentMemory, SavedMemory};
@@ -35,7 +35,6 @@ crate::named_enum! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
     Activation,
-    /// By an operator, or automatic.
     Rollback,
 }
 
@@ -135,7 +134,7 @@ impl Handover {
     /// Whether the previous policy would get its whole memory, with every round that was decided. Only a policy knows what
     /// its bytes mean, so an older memory of any schema may show something as unpaid that was paid since.
     /// `has_decided`: whether the active policy has decided a round.
-    pub(in crate::policies) fn is_current(&self, has_decided: bool) -> bool {
+    pub(crate) fn is_current(&self, has_decided: bool) -> bool {
         match &self.taken {
             _ if self.incoming_memory().is_none() => true,
             Some((_, fit)) if fit.kind != FitKind::Shares => false,
@@ -233,6 +232,29 @@ impl State {
     /// What would happen if a stored policy became active now; `None` if it is unknown.
     pub fn handover(&self, slot: Slot, policy: Digest, switch: Switch) -> Option<Handover> {
         Some(self.handover_to(slot, policy, self.policies.get(&policy)?.schema(), switch))
+    }
+
+    /// Whether a reward policy would begin with a memory that lacks rounds which another policy has paid. That memory may
+    /// show credit as unpaid which was paid since.
+    pub fn may_pay_credit_again(&self, policy: Digest, schema: &MemorySchema) -> bool {
+        let row = &self.slot(Slot::Reward).row;
+        let was_previous = self.schema_of(row.previous).is_some_and(|previous| previous.is_same(schema));
+        // A policy that has not run yet may pay before the switch, so only one that fails is known to pay nothing.
+        let has_only_failed = row.has_decided.is_none() && row.faults_in_a_row.is_some();
+        let has_missed_pay = !was_previous || !has_only_failed;
+
+        // A rollback can choose another memory than an activation.
+        let rollback = (row.rollback_target() == Some(policy)).then_some(Switch::Rollback);
+        [Switch::Activation].into_iter().chain(rollback).any(|switch| {
+            let handover = self.handover_to(Slot::Reward, policy, schema.clone(), switch);
+            let has_run_before = match handover.source() {
+                IncomingMemory::TakenOver => false,
+                IncomingMemory::Restored => true,
+                // A memory that is all zeros is not saved.
+                IncomingMemory::Empty => was_previous,
+            };
+            has_run_before && !handover.is_current(has_missed_pay)
+        })
     }
 
     /// Number of members whose strikes would start at 0, or be restored, if `policy` became active in the slot.

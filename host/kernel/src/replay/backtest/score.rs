@@ -208,8 +208,8 @@ pub struct Score {
     pub faults: u64,
     /// The last of them, with its round and slot.
     pub last_fault: Option<(RoundId, Slot, Fault)>,
-    /// The round in which the policy had enough faults for an automatic rollback. The run ends there.
-    pub rollback_round: Option<RoundId>,
+    /// The round in which faults of the policy ended the run.
+    pub failed_round: Option<RoundId>,
     /// The course over time.
     pub samples: Vec<Sample>,
     rounds_per_sample: u64,

@@ -166,7 +166,7 @@ fn history_with(ban: &str, down_in_suspect_round: &str) -> (State, Vec<Step>) {
 }
 
 fn on_history(start: State, ban: &str) -> Run {
-    Run::on_history(start, (policy(ban), &row(ban)), Rules::default(), Score::new(4, ROUND_MS))
+    Run::on_history(start, (policy(ban), &row(ban)), &Settings::default(), Rules::default(), Score::new(4, ROUND_MS))
 }
 
 #[test]

@@ -157,7 +157,7 @@ impl TraceCluster {
         score.add_round(&self.state, &outcome, |node| presence_of(&observed, node).into());
 
         if self.policies.iter().any(|(slot, policy)| self.state.has_failed_too_often(*slot, *policy)) {
-            score.rollback_round = Some(round);
+            score.failed_round = Some(round);
         }
         if rules.accepts && outcome.events.iter().any(|event| matches!(event, ClusterEvent::AskOperator { .. })) {
             self.state.simulate_operator(Operation::AcceptRound);

@@ -1,5 +1,5 @@
 //! Tries a staged signing policy on the latest signed records, so that a mistake shows before the activation. Later is
-//! too late: a refusal is final, and this slot has no automatic rollback, because any author could trigger one.
+//! too late: a refusal is final.
 
 use core::fmt;
 use std::collections::BTreeMap;

@@ -294,10 +294,11 @@ impl Comparison<'_> {
         let Hot {
             standing,
             until,
-            // The balances are merged, and the other two are totals of what has left `earned`.
+            // The balances are merged, and the others are totals of what has left `earned`.
             earned: _,
             claimed: _,
             penalties: _,
+            deductions: _,
             // The policy judges again, from the rounds that follow.
             strikes: _,
             probation_left: _,

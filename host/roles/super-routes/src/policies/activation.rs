@@ -7,7 +7,7 @@ use api::view::{ActivatedPolicies, EffectiveFrom, ReplicaView, replicas, to_json
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::policies::interface::Slot;
-use kernel::{Digest, Feature, Operation, Reply, RoundId};
+use kernel::{Digest, Operation, Reply, RoundId};
 use rest::input::JsonBody;
 use rest::parameters::{DryRunQuery, PreviewBody};
 use serde::Serialize;
@@ -100,7 +100,6 @@ async fn preview_all(
     round: Option<RoundId>,
     emergency: bool,
 ) -> Result<ChangeResponse<ActivatedPolicies>, Problem> {
-    app.require(Feature::JointActivation).await?;
     let operation = Operation::ActivateAll { policies: policies.clone(), round, emergency };
     let tag = by.if_match.tag_for(app, &operation).await?;
 
@@ -161,10 +160,10 @@ pub struct SlotAccepted {
     pub slot: &'static str,
 }
 
-/// Accepts the paused moves of the ban policy, or that the reward policy pays nothing.
+/// Accepts the paused moves of the ban policy, or what the reward policy has taken or not paid.
 ///
 /// The moves take effect with the next settlement. Earlier moves then do not count towards the limit over time. In the
-/// reward slot, this ends the alert `pay_stopped` until the next pay.
+/// reward slot, this ends the alert `large_deductions`, and `pay_stopped` until the next pay.
 #[utoipa::path(post, path = "/v1/policies/{slot}/accept", tag = "operator", request_body = Reason,
     params(("slot" = String, Path, description = "`ban` or `reward`")),
     responses((status = 200, body = SlotAccepted)))]

@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use api::action::ActionKind;
 use api::hint;
+use api::kinds::ConcernKind;
 use api::problem::{Code, Problem};
 use api::view::{
-    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyParts, RemovedView, ShadowView, StagedView,
-    TrialView, name_of, non_empty, replicas,
+    ApprovalsView, CheckView, Difference, DryRunView, PolicyAbout, PolicyConcern, PolicyParts, RemovedView,
+    ShadowFault, ShadowView, StagedView, TrialView, name_of, non_empty, replicas,
 };
 use axum::body::Body;
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Multipart, Request, State};
@@ -26,7 +27,7 @@ use kernel::base::plain::shortened;
 use kernel::base::text::decode;
 use kernel::checks::service::text_with_address;
 use kernel::policies::Switch;
-use kernel::policies::interface::Slot;
+use kernel::policies::interface::{FaultKind, Slot};
 use kernel::policies::memory::schema::MemorySchema;
 use kernel::{Command, Digest, NodeId, OperateOnce, Operation};
 use policy::{Admitted, Findings};
@@ -131,7 +132,7 @@ pub async fn stage(
 
 /// Adds the policy's digest to an error, for approvers to sign. An outdated built-in component also gets a hint.
 fn describe_refusal(mut problem: Problem, slot: Slot, component_digest: Digest, config_digest: Digest) -> Problem {
-    if problem.code == Code::NotAdmitted && api::view::is_earlier_builtin(&component_digest) {
+    if problem.code == Code::NotAdmitted && builtin::is_earlier_version(&component_digest) {
         problem = problem.hint(hint![
             "this built-in policy is from an earlier release, and may lack newer keys. Fix the config, or stage \
              this release's version: ",
@@ -193,7 +194,7 @@ fn staged_view(slot: Slot, staged: &Staged, assessment: Assessment, state: &Clus
         notes,
         warnings: assessment.verdict.warnings(),
         rehearsed: assessment.rehearsed,
-        verdict: Some(assessment.verdict),
+        verdict: assessment.verdict,
     })
 }
 
@@ -283,7 +284,7 @@ async fn preview(
 
     let part = &app.part;
     let (limits, history_end) =
-        part.group.read(|state| (state.meta.settings.policy_limits(), (state.meta.settled, state.meta.applied)));
+        part.group.read(|state| (state.latest_settings().policy_limits(), (state.meta.settled, state.meta.applied)));
     let admitted = part.policies.admit(slot, component, config.clone(), declare_public, limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
 
@@ -303,9 +304,9 @@ async fn preview(
 
     let row = shadow::unstaged_row(slot, &admitted, &config, history_end.0);
     let candidate = Box::new(Candidate { digest, row, policy: Some(admitted.policy.clone()) });
-    let view = DryRunView { verdict: Some(part.policies.assess(&candidate).await?.verdict), ..view };
+    let mut verdict = part.policies.assess(&candidate).await?.verdict;
     if !query.dry_run {
-        return Ok(view);
+        return Ok(DryRunView { verdict: Some(verdict), ..view });
     }
 
     let store = Arc::clone(&part.store);
@@ -316,7 +317,21 @@ async fn preview(
         Ok(run.map(|run| ShadowView::from_dry_run(&run)))
     });
     let differences = simulation.await?.map_err(store_failed)?;
-    Ok(DryRunView { differences, ..view })
+    if verdict.find(ConcernKind::Faults).is_none() {
+        verdict.concerns.extend(differences.as_ref().and_then(past_fault));
+    }
+    Ok(DryRunView { differences, verdict: Some(verdict), ..view })
+}
+
+/// The concern about a fault in the past rounds of a dry run. A timeout may come from this machine, and is none.
+fn past_fault(run: &ShadowView) -> Option<PolicyConcern> {
+    let fault = run.fault.as_ref().filter(|fault| fault.kind.known().is_some_and(FaultKind::is_deterministic))?;
+    let ShadowFault { round, kind, message } = fault;
+    let text = format!(
+        "the policy would have failed in round {round}: {kind}: {message}. Correct the policy or its config before you \
+         activate it"
+    );
+    Some(PolicyConcern::new(ConcernKind::Faults, text))
 }
 
 /// The part of a preview that needs no call of the policy.

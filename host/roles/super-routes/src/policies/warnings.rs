@@ -40,7 +40,7 @@ pub async fn warnings(
     let freshness = app.await_freshness(query.read.unwrap_or_default()).await?;
     let digest = find_policy(&app, Origin::Query("digest"), &query.digest).await?;
     let Assessment { verdict, rehearsed } = assess_stored(&app, slot, digest).await?;
-    let answer = PolicyWarnings { warnings: verdict.warnings(), rehearsed, verdict: Some(verdict) };
+    let answer = PolicyWarnings { warnings: verdict.warnings(), rehearsed, verdict };
     app.read(freshness, move |_| answer).await
 }
 

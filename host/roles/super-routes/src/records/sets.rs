@@ -52,7 +52,7 @@ pub async fn import_sets(
     let (current, before) = read.await?.body;
     let saved = SavedKeys::open(&envelope, &current)?.directory.record_facts();
 
-    // A super of the last release could not decode the newer fields.
+    // A super of an earlier release could not decode fields that its feature level lacks.
     let saved = saved.for_level(app.part.group.read(|state| state.meta.level)).sets;
     let operation =
         if query.replace_keys { Operation::ReplaceSets(saved.clone()) } else { Operation::ImportSets(saved.clone()) };

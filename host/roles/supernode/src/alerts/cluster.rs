@@ -19,7 +19,7 @@ pub(super) fn share(Alert { code, about, summary, hint, hint_parts, is_first_han
 }
 
 /// Only the text of a hint was made plain, so the parts and their commands must spell that text. Otherwise the text stands
-/// alone, as it does for a super of an earlier release.
+/// alone.
 fn read_parts(alert: &SharedAlert) -> Option<Hint> {
     let parts: Hint = serde_json::from_str(&alert.hint_parts).ok()?;
     parts.spells(&alert.hint).then_some(parts)

@@ -7,6 +7,7 @@ use api::view::{Alert, HeldMember};
 use kernel::history_reach::Reach;
 use kernel::policies::interface::Slot;
 use kernel::records::validators::Validator;
+use kernel::settlement::deductions::LargeDeductions;
 use kernel::time::clock::OwnClock;
 use kernel::{NodeId, RoundId};
 use notify::delivery::HookState;
@@ -15,7 +16,7 @@ use wire::statements::AuditReport;
 
 use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
-use super::decisions::{FailingPolicy, StoppedPay, SuspectRounds, UnreadyPolicy};
+use super::decisions::{FailingPolicy, HighFuel, StoppedPay, SuspectRounds, UnreadyPolicy};
 use super::expiry::{ExpiringCertificate, ExpiringToken};
 use super::forgeries::ForgeryStatus;
 use super::hold::PayoutHold;
@@ -104,7 +105,9 @@ pub struct Health {
     pub unready_policies: Vec<UnreadyPolicy>,
     /// Slots in which a policy has failed recently.
     pub failing_policies: Vec<FailingPolicy>,
+    pub high_fuel: Vec<HighFuel>,
     pub stopped_pay: Option<StoppedPay>,
+    pub large_deductions: Option<LargeDeductions>,
     pub config_files: FileAlerts,
     /// Each super with a seat, and the forged commands that it has proposed.
     pub forgeries: Vec<ForgeryStatus>,

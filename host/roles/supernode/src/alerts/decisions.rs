@@ -1,13 +1,14 @@
-//! Alerts about rounds that are settled without a decision: long series of suspect rounds, policies that fail, and pay
-//! that has stopped.
+//! Alerts about rounds that are settled without a decision: long series of suspect rounds, policies that fail or soon
+//! will, and pay that has stopped or was taken back.
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
-use api::view::{FailureView, HeldMember, shares_silence};
+use api::view::{FailureView, HeldMember, PreviousPolicy, shares_silence};
+use kernel::policies::FuelUse;
 use kernel::policies::interface::Slot;
 use kernel::round::cause;
 use kernel::round::facts::Observation;
-use kernel::{Digest, NodeId, State};
+use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
 
 use super::Health;
 use crate::findings::{Answer, Answers};
@@ -53,6 +54,17 @@ pub struct FailingPolicy {
     pub(super) failure: Option<FailureView>,
     /// The setting whose lowered value makes it fail.
     pub(super) limit: Option<String>,
+    /// The policy to which a rollback would return.
+    pub(super) previous: Option<PreviousPolicy>,
+}
+
+/// A policy that has recently needed most of its fuel.
+#[derive(Clone, Debug)]
+pub struct HighFuel {
+    pub slot: Slot,
+    pub(super) name: String,
+    pub(super) used: FuelUse,
+    pub(super) percent: u64,
 }
 
 /// `causes` are those of the last round.
@@ -116,13 +128,29 @@ pub(super) fn unready_policies(state: &State, this_super: NodeId) -> Vec<Unready
     all
 }
 
-pub(super) fn failing_policies(state: &State) -> Vec<FailingPolicy> {
+/// The rounds whose records have the messages of recent faults.
+pub(super) fn rounds_of_faults(state: &State) -> Vec<RoundId> {
+    Slot::ALL.into_iter().filter_map(|slot| Some(state.recent_failure(slot)?.round)).collect()
+}
+
+/// `rounds` are the records of [`rounds_of_faults`].
+pub(super) fn failing_policies(state: &State, rounds: &[RoundRecord]) -> Vec<FailingPolicy> {
     let failing = |slot| FailingPolicy {
         slot,
-        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, state, &[])),
+        failure: state.recent_failure(slot).map(|failure| FailureView::of(slot, failure, state, rounds)),
         limit: state.slot(slot).row.limiting_setting.clone(),
+        previous: PreviousPolicy::of_slot(slot, state),
     };
     Slot::ALL.into_iter().filter(|slot| state.is_failing(*slot)).map(failing).collect()
+}
+
+pub(super) fn high_fuel(state: &State) -> Vec<HighFuel> {
+    let of_slot = |slot| {
+        let used = state.high_fuel(slot)?;
+        let name = state.active(slot)?.1.description.name.clone();
+        Some(HighFuel { slot, name, used, percent: used.percent(&state.meta.settings) })
+    };
+    Slot::OF_ROUNDS.into_iter().filter_map(of_slot).collect()
 }
 
 /// Nodes are up, but none earns any more.
@@ -167,7 +195,7 @@ mod tests {
     use kernel::policies::interface::FaultKind;
     use kernel::round::facts::RoundFacts;
     use kernel::testing::{self, PolicyUpload};
-    use kernel::{Command, LogIndex, RoundId, Seat, Settings, Unready};
+    use kernel::{Command, LogIndex, Seat, Settings, Unready};
 
     use super::*;
     use crate::alerts::Wording as _;
@@ -178,7 +206,7 @@ mod tests {
         let health = Health {
             suspect_rounds: suspect_rounds(state, cause::MISSING),
             unready_policies: unready_policies(state, SUPER),
-            failing_policies: failing_policies(state),
+            failing_policies: failing_policies(state, &[]),
             ..Health::default()
         };
         health.alerts()
@@ -281,6 +309,7 @@ mod tests {
             round: RoundId(7),
             time_ms: 0,
             caused_rollback: true,
+            series: None,
         }]);
 
         let [alert] = &alerts(&state)[..] else { panic!("expected one alert") };

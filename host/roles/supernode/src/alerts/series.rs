@@ -125,7 +125,7 @@ impl Health {
             let is_failing = self.failing_policies.iter().any(|policy| policy.slot == slot);
             failing.get_or_create(&[("slot", slot.name())]).set(is_failing.into());
         }
-        series.add("policy_failing", "1 after a recent fault or automatic rollback of a slot's policy", failing);
+        series.add("policy_failing", "1 after a recent fault of a slot's policy", failing);
 
         let help = "1 while nodes are up, but none earns any more";
         series.add_gauge("pay_stopped", help, Some(u32::from(self.stopped_pay.is_some())));

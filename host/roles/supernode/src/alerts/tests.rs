@@ -345,7 +345,7 @@ impl Scene {
             other_cluster: process.other_cluster.expected(&state),
             checks: process.checks.update(&state, (process.rounds > 0).then_some(&checked)),
             large_outages: process.outages.update(&state),
-            ..Health::of_state(&state, NodeId([1; 32]), 0, now_ms).with_validators(&state, &validators)
+            ..Health::of_state(&state, NodeId([1; 32]), 0, &[], now_ms).with_validators(&state, &validators)
         };
         if self.is_broken {
             self.add_group_reading(&mut health);
@@ -484,6 +484,8 @@ impl Scene {
             | AlertCode::CertificateExpiring
             | AlertCode::RestoreUnconfirmed
             | AlertCode::PayStopped
+            | AlertCode::PolicyFuelHigh
+            | AlertCode::LargeDeductions
             | AlertCode::PoolOld
             | AlertCode::ChangesLost
             | AlertCode::HookFailing

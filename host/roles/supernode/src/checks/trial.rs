@@ -104,7 +104,8 @@ impl Checker {
         let (trial, endpoint) = context.group.read(|state| {
             let profile = &state.members.get(&node)?.profile;
             let settings = &state.meta.settings;
-            let policy = Arc::new(candidate.with_limits(context.policies.limits(settings.policy_limits())));
+            let policy =
+                Arc::new(candidate.with_limits(context.policies.limits(state.latest_settings().policy_limits())));
             let trial = Trial {
                 transport: candidate.description().transport?,
                 component: Some(Component { policy, config: config.into() }),

@@ -54,7 +54,7 @@ impl MissingPolicy {
             slot: row.slot,
             bytes: Arc::clone(state.components.get(&row.component)?),
             config: row.config.clone(),
-            environment: Environment::of(state, &digest),
+            environment: Environment::of_candidate(state, &digest),
             was_admitted: seat.is_some_and(|seat| row.ready_seats.contains(&seat)),
         })
     }

@@ -207,7 +207,7 @@ impl PolicyManager {
             return Err(PolicyError::Rejected { step: "activating", reject: Rejection::UnknownPolicy });
         };
         let mut concerns = self.assess(&candidate).await?.verdict.concerns;
-        concerns.retain(PolicyConcern::holds_file_edit);
+        concerns.retain(PolicyConcern::stops_change);
         if concerns.is_empty() {
             return Ok(None);
         }

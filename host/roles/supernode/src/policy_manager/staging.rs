@@ -117,7 +117,7 @@ impl PolicyManager {
         by: AuthMethod,
         author: Option<Author>,
     ) -> Result<Result<Staged, Findings>, PolicyError> {
-        let limits = self.inner.group.read(|state| state.meta.settings.policy_limits());
+        let limits = self.inner.group.read(|state| state.latest_settings().policy_limits());
         let admitted = match self.admit(slot, Arc::clone(&bytes), config.to_string(), declare_public, limits).await? {
             Ok(admitted) => admitted,
             Err(findings) => return Ok(Err(findings)),

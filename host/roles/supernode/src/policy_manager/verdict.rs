@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 use kernel::policies::interface::Slot;
 use kernel::policies::{PolicyRow, Switch};
 use kernel::{Digest, State};
-use policy::{PreparedPolicy, Purpose};
+use policy::PreparedPolicy;
 use tokio::task::spawn_blocking;
 
 use self::rehearsal::Material;
@@ -54,7 +54,7 @@ impl PolicyManager {
 
         self.inner.group.read(|state| {
             let row = state.policies.get(&digest)?.clone();
-            Some(Box::new(Candidate { digest, row, policy: self.prepared(state, &digest, Purpose::Live) }))
+            Some(Box::new(Candidate { digest, row, policy: self.prepared_for_trial(state, &digest) }))
         })
     }
 
@@ -108,6 +108,12 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
     let handover = state.handover_to(slot, digest, candidate.row.schema(), Switch::Activation);
     concerns.extend(handover.warnings().into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
 
+    if slot == Slot::Reward && state.may_pay_credit_again(digest, &candidate.row.schema()) {
+        let text = "the policy would return with an old memory, which lacks the rounds that were paid since, so it could \
+                    pay stored credit again. Correct the active policy instead, unless this one stores no credit";
+        concerns.push(PolicyConcern::new(ConcernKind::PaysAgain, text));
+    }
+
     let unkept = state.unkept_readings(&candidate.row.description);
     if !unkept.is_empty() {
         let kept = state.latest_settings().reading_names;
@@ -121,6 +127,11 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
+    if row.was_rolled_back(digest) {
+        let text = "an operator has rolled this policy back, and `pingward changes` has the reason. Correct the policy, or \
+                    revert the file that names it";
+        concerns.push(PolicyConcern::new(ConcernKind::RolledBack, text));
+    }
     if let Some(failure) = row.failures().iter().rfind(|failure| failure.policy == digest && failure.caused_rollback) {
         let text = format!(
             "the policy failed in round {}, and was replaced automatically. Correct the cause before you activate it again",

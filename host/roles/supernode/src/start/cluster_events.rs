@@ -70,7 +70,7 @@ pub(super) async fn publish_cluster_events(
     }
 }
 
-/// A config file and an automatic rollback swap policies without a command that could warn.
+/// A config file swaps policies without a command that could warn.
 fn log_changed_fee(group: &Group, known: &mut RecordFee) {
     let fee = group.read(|state| RecordFee::of(&state.meta.tariff));
     if fee != *known {

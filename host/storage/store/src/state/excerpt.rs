@@ -60,7 +60,7 @@ pub struct Excerpt {
     /// The last log entry of the excerpt.
     #[n(2)]
     pub last_index: LogIndex,
-    /// The cluster's present settings.
+    /// The cluster's settings, with their scheduled changes.
     #[n(3)]
     pub settings: Settings,
     /// `None` if the replay starts with the creation of the cluster.
@@ -141,7 +141,7 @@ impl Store {
             first_round: first.round,
             last_round: last.round,
             last_index: if has_end { last.index } else { meta.applied },
-            settings: meta.settings,
+            settings: meta.settings_next.map_or(meta.settings, |(_, next)| next),
             keyframe: keyframe
                 .map(|(_, row)| keyframe::whole_row(&reader, row.value()))
                 .transpose()?

@@ -2,7 +2,7 @@
 //! day above `guardrails.points_member`, a limit that only the cluster's size exceeds, a mistake in the code that bans,
 //! or a reading that the policy does not expect.
 //!
-//! The members are synthetic. A fault is therefore a warning, and no reason for a refusal.
+//! The members are synthetic. A fault is therefore a concern that an operator can accept, and no reason to refuse the staging.
 
 use std::fmt;
 use std::time::{Duration, Instant};

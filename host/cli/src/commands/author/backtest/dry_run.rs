@@ -87,7 +87,8 @@ fn on_records(api: &ApiClient, (component, config): (&[u8], &str), period: Perio
 fn replay(history: &mut History, library: &Library, candidate: &Candidate) -> Result<Option<Run>, Failure> {
     let state = history.start_state()?;
     let plan = Plan { rounds: history.rounds(), threads: None, compares_guard: false };
-    let run = Run::on_history(state.clone(), candidate.row(), Rules::default(), Score::new(plan.rounds, HOUR_MS));
+    let score = Score::new(plan.rounds, HOUR_MS);
+    let run = Run::on_history(state.clone(), candidate.row(), history.settings(), Rules::default(), score);
 
     let mut pairs = plan.run(vec![run], &mut history.steps(state), library)?;
     Ok(pairs.pop().map(|pair| pair.guarded))

@@ -70,7 +70,7 @@ impl History {
         Ok(Some(Self { api: api.clone(), excerpt, page: ExcerptPage::default(), position: LogIndex(0) }))
     }
 
-    /// The cluster's present settings.
+    /// The cluster's settings, with their scheduled changes.
     pub const fn settings(&self) -> &Settings {
         &self.excerpt.settings
     }

@@ -112,7 +112,7 @@ impl Report {
         json!({
             "rounds": score.rounds, "suspect_rounds": score.suspect_rounds, "held_rounds": score.held_rounds,
             "deferred_rounds": score.deferred_rounds, "faults": score.faults, "fault": fault,
-            "rollback_round": score.rollback_round.map(|round| self.round(round)),
+            "rollback_round": score.failed_round.map(|round| self.round(round)),
             "points": total.points.0, "warnings": total.warnings,
             "suspensions": exclusions_json(&total.suspensions), "bans": exclusions_json(&total.bans),
             "excluded_nodes": score.excluded_members(), "excluded_ms": total.excluded_ms,

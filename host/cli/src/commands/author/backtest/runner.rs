@@ -61,7 +61,7 @@ impl Plan {
         let mut pairs: Vec<RunPair> =
             runs.into_iter().map(|guarded| RunPair { guarded, unguarded: None, cost: Duration::ZERO }).collect();
         let bar = progress_bar("rounds", self.rounds);
-        let is_running = |run: &Run| run.score().rollback_round.is_none();
+        let is_running = |run: &Run| run.score().failed_round.is_none();
 
         while pairs.iter().any(|pair| pair.unguarded.iter().chain([&pair.guarded]).any(is_running)) {
             let batch = next_batch(steps)?;

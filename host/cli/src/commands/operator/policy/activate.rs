@@ -5,13 +5,12 @@ use std::time::Duration;
 use api::problem::Code;
 use api::request::{ActivateAllBody, ActivateBody};
 use api::view::{
-    ActivatedPolicies, AlertCode, EffectiveFrom, HandoverView, PoliciesView, PolicyVerdict, PolicyWarnings, StagedView,
-    Status,
+    ActivatedPolicies, AlertCode, EffectiveFrom, HandoverView, PoliciesView, SettingsView, StagedView, Status,
 };
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::confirm::ConfirmOptions;
+use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::reason;
@@ -23,10 +22,10 @@ use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
 
 use super::approve::{signers_line, with_approve_hint};
+use super::concerns::{ask_despite, confirm_stored};
 use super::find::find_policy;
 use super::readiness::Progress;
 use super::status::policies_of_slot;
-use crate::commands::author::check::warnings_text;
 use crate::commands::operator::change::diff_lines;
 use crate::commands::operator::units::{rounds_for, settled_round};
 
@@ -39,8 +38,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// majority of the supers must be ready. All nodes are notified in advance. If the cluster has approvers, enough of
 /// them must have signed the policy, also in an emergency.
 ///
-/// The super first tries the policy. If it would fail, pay nobody, exclude most nodes, refuse most records, fail
-/// every node's check, abandon the memory of an earlier policy or replace a scheduled change, the command warns and asks.
+/// The super first tries the policy. It is a concern if the policy would fail, pay nobody, exclude most nodes, fail every
+/// node's check, refuse most records or pay stored credit again, if it was rolled back, or if there is no result. The
+/// command then changes nothing, unless you confirm the concern in a terminal or with --accept-warnings.
 ///
 /// `pingward policy stage --activate` stages and activates in one command.
 #[derive(Debug, Args)]
@@ -54,7 +54,7 @@ pub struct Activate {
     #[command(flatten)]
     options: ActivationOptions,
     #[command(flatten)]
-    confirm: ConfirmOptions,
+    accept: AcceptOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -63,7 +63,7 @@ impl Activate {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let (slot, digest) = find_policy(&api, &self.digest).await?;
-        confirm_swap(&api, slot, &digest, self.confirm).await?;
+        confirm_stored(&api, slot, &digest, self.accept).await?;
 
         let effects = Effects::read(&api, slot, &digest).await?;
         let scheduled = self.options.schedule(&api, &[(slot, digest.as_str())]).await?;
@@ -118,10 +118,10 @@ impl Effects {
         let policy = policies_of_slot(&policies, slot).into_iter().find(|policy| policy.digest == digest);
         let details = policy.map(|policy| diff_lines(&policy.diff) + &signers_line(policy.approvals.as_ref()));
 
-        let mode = if slot == Slot::Check { mode_text(api).await } else { None };
-        let remark = match mode {
-            Some(mode) => format!("; {mode}"),
-            None => handover_text(policy.and_then(|policy| policy.handover.as_ref())),
+        let remark = if slot == Slot::Check {
+            format!("; {}", mode_text(&api.read("/v1/settings").await?))
+        } else {
+            handover_text(policy.and_then(|policy| policy.handover.as_ref()))
         };
         Ok(Self { remark, details: details.unwrap_or_default() })
     }
@@ -145,7 +145,7 @@ impl ActivationOptions {
         slot: Slot,
         staged: &StagedView,
         staging_time: Duration,
-        confirm: ConfirmOptions,
+        accept: AcceptOptions,
     ) -> Result<Activation, Failure> {
         let digest = staged.digest.as_str();
         let policies: PoliciesView = api.read("/v1/policies").await?;
@@ -160,7 +160,7 @@ impl ActivationOptions {
             return Ok(Activation { answer: json!({ "round": null }), summary, details: String::new() });
         }
 
-        ask_after(&staged.verdict(), confirm)?;
+        ask_despite(&staged.verdict.concerns, "Activate the policy", accept)?;
         let effects = Effects::read(api, slot, digest).await?;
         let scheduled = self.schedule_when_ready(api, &[(slot, digest)], staging_time).await?;
         Ok(effects.describe(slot, digest, scheduled))
@@ -210,7 +210,7 @@ impl ActivationOptions {
         let emergency = self.emergency;
         let reason = self.reason.clone();
 
-        // The route of a single slot also works during an upgrade from release 0.15.0.
+        // The answer for a single slot also counts the members that lose their memory.
         if let &[(slot, digest)] = policies {
             let body = ActivateBody { digest: digest.into(), round, emergency, reason };
             let sent = api.send(Method::POST, &format!("/v1/policies/{slot}/activate"), &body).await;
@@ -232,36 +232,19 @@ async fn has_waiting_edit(api: &ApiClient) -> Result<bool, Failure> {
     Ok(status.group.iter().flat_map(|group| &group.alerts).any(|alert| codes.contains(&&*alert.code)))
 }
 
-/// Lets the super try a stored policy, and asks if it warns.
-pub async fn confirm_swap(api: &ApiClient, slot: Slot, digest: &str, confirm: ConfirmOptions) -> Result<(), Failure> {
-    let tried = api.read::<PolicyWarnings>(&format!("/v1/policies/{slot}/warnings?digest={digest}")).await;
-    confirm_verdict(&confirm.accept_preview(tried)?.verdict(), confirm)
-}
-
-/// Shows the concerns of a verdict, and asks if it has any.
-pub fn confirm_verdict(verdict: &PolicyVerdict, confirm: ConfirmOptions) -> Result<(), Failure> {
-    if verdict.needs_confirmation() {
-        note(warnings_text(&verdict.warnings()).trim_end());
-    }
-    ask_after(verdict, confirm)
-}
-
-fn ask_after(verdict: &PolicyVerdict, confirm: ConfirmOptions) -> Result<(), Failure> {
-    if verdict.needs_confirmation() { confirm.ask("Activate the policy despite the warning?") } else { Ok(()) }
-}
-
 /// The memory and strikes with which a policy begins, after a semicolon; empty if there is nothing to say.
 pub fn handover_text(handover: Option<&HandoverView>) -> String {
     let summary = handover.and_then(|handover| handover.summary.as_ref());
     summary.map(|text| format!("; {}", field(text))).unwrap_or_default()
 }
 
-/// What an active check does in the cluster's mode; `None` if the mode cannot be read.
-async fn mode_text(api: &ApiClient) -> Option<&'static str> {
-    let status: Status = api.read("/v1/status").await.ok()?;
-    Some(match status.group?.service_checks {
-        None => "checks are off: `pingward cluster set checks.mode observe` starts them",
-        Some(checks) if checks.mode == CheckMode::Enforce => "a node that fails it is down",
-        Some(_) => "its results are only observed",
-    })
+/// What an active check does in the cluster's mode.
+pub fn mode_text(settings: &SettingsView) -> &'static str {
+    match settings.latest("checks.mode") {
+        Some(mode) if mode == CheckMode::Enforce.name() => "a node that fails it is down",
+        Some(mode) if mode == CheckMode::Observe.name() => "its results are only observed",
+        Some(_) | None => {
+            "it has no effect, because checks are off: `pingward cluster set checks.mode observe` starts them"
+        }
+    }
 }

@@ -4,30 +4,32 @@
 
 mod compare;
 mod preview;
+mod settings;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use api::problem::Code;
-use api::view::{PolicyVerdict, Rounds, StagedView};
+use api::view::{PolicyConcern, Rounds, StagedView, to_json};
 use clap::Args;
 use commands::block_on;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::confirm::ConfirmOptions;
+use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::publicity::PublicityOptions;
 use commands::options::values::reason;
 use commands::text::{note, pairs, sentences};
-use kernel::Feature;
 use kernel::base::limits::NOTICE_ROUNDS;
 use kernel::policies::interface::Slot;
 use serde_json::{Value, json};
 
 use self::compare::{FilePolicy, SlotPlan, SlotState, compare};
 use self::preview::{plan_json, plan_text, preview, remarks_text, splits_text};
-use super::activate::{ActivationOptions, confirm_verdict};
+use self::settings::Surroundings;
+use super::activate::ActivationOptions;
 use super::approve::{approve_command, signers_text};
+use super::concerns::{ask_despite, confirm_policy, with_concerns};
 use super::readiness::wait_until_active;
 use super::stage::removed_text;
 use super::upload;
@@ -43,6 +45,9 @@ use crate::commands::author::test::run_project_cases;
 /// The command builds each project, runs its cases, and tries each changed policy but a check on the past. It prints a
 /// line for each slot, and asks. Then it schedules all changes or none, and waits until they decide. With a notice
 /// period, it ends when they are scheduled. A second run changes nothing.
+///
+/// A concern stops the command, also with --yes; `pingward policy activate --help` lists the concerns. The file may have
+/// any other key of a node.toml. The command changes no cluster setting, but one that differs is a concern too.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward policy apply policies.toml
@@ -52,11 +57,11 @@ pub struct Apply {
     /// A TOML file, such as policies.toml or a node.toml; paths in it are relative to its folder
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Stop after the preview
+    /// Stop after the preview; exit with 1 if there is a concern
     #[arg(long)]
     dry_run: bool,
     /// Only compare: exit with 1 if the cluster differs from the file
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(long, conflicts_with_all = ["dry_run", "accept_warnings"])]
     check: bool,
     /// Reason, stored in the change log
     #[arg(long, value_parser = reason, default_value = "applied from a file")]
@@ -64,7 +69,7 @@ pub struct Apply {
     #[command(flatten)]
     publicity: PublicityOptions,
     #[command(flatten)]
-    confirm: ConfirmOptions,
+    accept: AcceptOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -77,32 +82,34 @@ struct StagedPolicy {
 
 impl Apply {
     pub fn run(self) -> Result<(), Failure> {
-        let sources = read_policy_file(&self.file)?;
+        let file = read_policy_file(&self.file)?;
         let api = if self.check { self.connection.api()? } else { self.connection.operator_api()? };
-        let policies: Vec<FilePolicy> =
-            sources.into_iter().map(|(slot, source)| FilePolicy::build(slot, source)).collect::<Result<_, _>>()?;
+        let policies = file.policies.iter().map(|(slot, source)| FilePolicy::build(*slot, source.clone()));
+        let policies: Vec<FilePolicy> = policies.collect::<Result<_, _>>()?;
 
         let mut plans = block_on(compare(&api, policies))?;
+        let settings = block_on(api.read("/v1/settings"))?;
+        let surroundings = Surroundings::compare(&file, &settings, &self.connection.as_typed());
         if self.check {
-            return self.report_differences(&plans);
+            return self.report_differences(&plans, &surroundings);
         }
 
         for plan in &mut plans {
-            plan.refuse_if_replaced(&self.connection.as_typed())?;
             plan.passed_cases = self.run_cases(&plan.policy)?;
         }
-        block_on(self.apply(&api, plans))
+        block_on(self.apply(&api, plans, &surroundings))
     }
 
-    fn report_differences(&self, plans: &[SlotPlan]) -> Result<(), Failure> {
-        self.connection.output.print(&answer(plans, None), |_| slots_text(plans))?;
+    fn report_differences(&self, plans: &[SlotPlan], surroundings: &Surroundings) -> Result<(), Failure> {
+        let text = slots_text(plans) + &surroundings.text();
+        self.connection.output.print(&answer(plans, surroundings, None), |_| text)?;
 
-        let differing = plans.iter().filter(|plan| plan.state == SlotState::Differs);
-        let slots: Vec<&str> = differing.map(|plan| plan.policy.slot.name()).collect();
-        if slots.is_empty() {
+        let slots = plans.iter().filter(|plan| plan.state == SlotState::Differs).map(|plan| plan.policy.slot.name());
+        let differing: Vec<&str> = slots.chain(surroundings.differing.iter().map(|setting| setting.key)).collect();
+        if differing.is_empty() {
             return Ok(());
         }
-        let message = format!("the cluster differs from the file in: {}", slots.join(", "));
+        let message = format!("the cluster differs from the file in: {}", differing.join(", "));
         let hint = "`pingward policy apply FILE --dry-run` shows the changes";
         Err(Failure::new(message, hint).at(self.file.display().to_string()))
     }
@@ -117,35 +124,39 @@ impl Apply {
         Ok(Some(report.total()))
     }
 
-    async fn apply(&self, api: &ApiClient, mut plans: Vec<SlotPlan>) -> Result<(), Failure> {
+    async fn apply(
+        &self,
+        api: &ApiClient,
+        mut plans: Vec<SlotPlan>,
+        surroundings: &Surroundings,
+    ) -> Result<(), Failure> {
         for plan in plans.iter_mut().filter(|plan| plan.state == SlotState::Differs) {
             plan.preview = Some(Box::pin(preview(api, &self.file, &plan.policy, self.publicity)).await?);
         }
 
         let output = self.connection.output;
         let splits = splits_text(&plans);
-        let text = slots_text(&plans) + &plans.iter().map(remarks_text).collect::<String>() + &splits;
-        if self.dry_run || plans.iter().all(|plan| plan.state != SlotState::Differs) {
-            if !self.dry_run {
-                finish_earlier_run(api, &plans).await?;
-            }
-            return output.print(&answer(&plans, None), |_| text + "nothing was changed\n");
-        }
+        let remarks: String = plans.iter().map(remarks_text).collect();
+        let text = slots_text(&plans) + &remarks + &splits + &surroundings.text();
+        let of_policies = plans.iter().flat_map(SlotPlan::concerns).cloned();
+        let concerns: Vec<PolicyConcern> = of_policies.chain(surroundings.concerns()).collect();
 
         // A policy of the file that is scheduled already keeps its round, because owners have been told of it.
         let changes: Vec<&SlotPlan> = plans.iter().filter(|plan| plan.state == SlotState::Differs).collect();
-        if changes.len() > 1 && api.cluster_has(Feature::JointActivation).await? == Some(false) {
-            let message = "nothing was changed, because not all supers can change several slots at once";
-            return Err(Failure::new(message, "upgrade all supers, or change one slot at a time"));
+        if self.dry_run || changes.is_empty() {
+            if !self.dry_run {
+                finish_earlier_run(api, &plans).await?;
+            }
+            output.print(&answer(&plans, surroundings, None), |_| text + "nothing was changed\n")?;
+            return self.require_no_concern(&concerns);
         }
 
-        self.confirm.preview(output, &text)?;
-        let has_concerns = plans.iter().any(|plan| shown_verdict(plan).needs_confirmation());
-        self.confirm.ask(match (splits.is_empty(), has_concerns) {
-            (false, _) => "This splits a joint change. Apply the file despite the warning?",
-            (true, true) => "Apply the file despite the warning?",
-            (true, false) => "Apply the file?",
-        })?;
+        self.accept.confirm().preview(output, &text)?;
+        let action = if splits.is_empty() { "Apply the file" } else { "This splits a joint change. Apply the file" };
+        if concerns.is_empty() {
+            self.accept.confirm().ask(&format!("{action}?"))?;
+        }
+        ask_despite(&concerns, action, self.accept)?;
 
         let (staged, staging_time) = Box::pin(self.stage(api, &changes)).await?;
         require_approvals(&staged)?;
@@ -154,7 +165,17 @@ impl Apply {
         let options = ActivationOptions::earliest(self.reason.clone());
         let round = Box::pin(options.schedule_when_ready(api, &policies, staging_time)).await?.round;
         let is_active = wait_unless_announced(api, &policies, round).await.map_err(|it| it.with("round", round))?;
-        output.print(&answer(&plans, Some(round)), |_| sentences(&result_text(&policies, round, is_active)))
+        output
+            .print(&answer(&plans, surroundings, Some(round)), |_| sentences(&result_text(&policies, round, is_active)))
+    }
+
+    /// The result of a run that changes nothing, and so has no question to ask.
+    fn require_no_concern(&self, concerns: &[PolicyConcern]) -> Result<(), Failure> {
+        if self.accept.accepts_concerns() || !concerns.iter().any(PolicyConcern::stops_change) {
+            return Ok(());
+        }
+        let failure = Failure::new("there is a concern about this file", "correct its cause, or add --accept-warnings");
+        Err(with_concerns(failure, concerns).at(self.file.display().to_string()))
     }
 
     /// Stages the policies. Also returns the longest time that one of them took.
@@ -170,23 +191,17 @@ impl Apply {
 
             let view: StagedView = decode(&answer)?;
             self.connection.output.explain(&removed_text(&view))?;
-            confirm_verdict(&new_concerns(view.verdict(), &shown_verdict(plan)), self.confirm)?;
+            confirm_policy(&new_concerns(&view.verdict.concerns, plan.concerns()), Some(*slot), self.accept)?;
             staged.push(StagedPolicy { slot: *slot, view });
         }
         Ok((staged, longest))
     }
 }
 
-/// The verdict that the user has seen before the question.
-fn shown_verdict(plan: &SlotPlan) -> PolicyVerdict {
-    plan.preview.as_ref().and_then(|preview| preview.view.verdict.clone()).unwrap_or_default()
-}
-
-/// The cluster can change while the user reads the preview, and a super of release 0.15.0 warns only when it stages.
-/// Texts name rounds and counts, which change all the time, so only kinds are compared.
-fn new_concerns(mut verdict: PolicyVerdict, shown: &PolicyVerdict) -> PolicyVerdict {
-    verdict.concerns.retain(|concern| shown.concerns.iter().all(|known| known.kind != concern.kind));
-    verdict
+/// The cluster can change while the user reads the preview. Texts name rounds and counts, which change all the time, so
+/// only kinds are compared.
+fn new_concerns(now: &[PolicyConcern], shown: &[PolicyConcern]) -> Vec<PolicyConcern> {
+    now.iter().filter(|concern| shown.iter().all(|known| known.kind != concern.kind)).cloned().collect()
 }
 
 /// Names every policy that lacks approvals. The cluster's own refusal would name only the first.
@@ -253,24 +268,25 @@ fn result_text(policies: &[(Slot, &str)], round: u64, is_active: bool) -> String
 }
 
 /// `round` is the one for which this run has scheduled changes.
-fn answer(plans: &[SlotPlan], round: Option<u64>) -> Value {
-    json!({ "slots": plans.iter().map(plan_json).collect::<Value>(), "round": round })
+fn answer(plans: &[SlotPlan], surroundings: &Surroundings, round: Option<u64>) -> Value {
+    json!({
+        "slots": plans.iter().map(plan_json).collect::<Value>(), "round": round,
+        "settings": to_json(&surroundings.differing), "notes": surroundings.notes,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use api::kinds::ConcernKind;
-    use api::view::PolicyConcern;
 
     use super::*;
 
     #[test]
     fn only_a_concern_that_the_preview_lacked_is_asked_about_again() {
-        let shown = PolicyVerdict { concerns: vec![PolicyConcern::new(ConcernKind::Faults, "in round 7")] };
+        let shown = [PolicyConcern::new(ConcernKind::Faults, "in round 7")];
         let again = PolicyConcern::new(ConcernKind::Faults, "in round 9");
         let new = PolicyConcern::new(ConcernKind::ReplacesScheduled, "it replaces another");
 
-        assert!(!new_concerns(PolicyVerdict { concerns: vec![again.clone()] }, &shown).needs_confirmation());
-        assert_eq!(new_concerns(PolicyVerdict { concerns: vec![again, new.clone()] }, &shown).concerns, [new]);
+        assert_eq!(new_concerns(&[again, new.clone()], &shown), [new]);
     }
 }

@@ -11,7 +11,7 @@ use api::view::{Difference, DryRunView, HandoverView, PoliciesView, PolicyView, 
 use clap::Args;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::confirm::ConfirmOptions;
+use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::publicity::PublicityOptions;
 use commands::options::values::slot;
@@ -26,11 +26,11 @@ use serde_json::Value;
 use self::kept_config::config_for;
 use super::activate::ActivationOptions;
 use super::approve::{approve_command, current_approvals, signers_line, signers_text};
+use super::concerns::concerns_text;
 use super::readiness::Progress;
 use super::shadow::shadow_text;
 use super::upload::{self, download_component};
 use crate::commands::author::backtest::{DryRun, PeriodOptions, dry_run};
-use crate::commands::author::check::warnings_text;
 use crate::commands::author::component::{
     canonical_config, patched_config, read_component, read_policy_config, whole_config,
 };
@@ -73,13 +73,13 @@ pub struct Stage {
     /// Wait until every super has compiled the policy, or has failed to; for a signing policy, every validator too
     #[arg(long, conflicts_with = "dry_run")]
     wait: bool,
-    /// Wait until enough nodes are ready, and activate this policy; after a warning, ask first. If it is active already, nothing changes
+    /// Wait until enough nodes are ready, and activate this policy, unless there is a concern; see `pingward policy activate`. If it is active already, nothing changes
     #[arg(long, conflicts_with = "dry_run")]
     activate: bool,
     #[command(flatten)]
     activation: ActivationOptions,
     #[command(flatten)]
-    confirm: ConfirmOptions,
+    accept: AcceptOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -172,29 +172,11 @@ impl Stage {
         format!("{policy}{signers}\n{changes}{differences}{memory}nothing was staged\n")
     }
 
-    /// A patch builds on the active config, so it lacks the keys of a change that is only scheduled. The verdict
-    /// says so, but a super of release 0.15.0 sends none.
-    async fn confirm_cancellation(&self, api: &ApiClient, staged: &StagedView) -> Result<(), Failure> {
-        if self.file.is_some() || staged.verdict.is_some() {
-            return Ok(());
-        }
-
-        let policies: PoliciesView = api.read("/v1/policies").await?;
-        let Some(scheduled) = &policies.slots.get(self.slot).scheduled else { return Ok(()) };
-        if scheduled.returned || scheduled.digest.as_ref() == Some(&staged.digest) {
-            return Ok(());
-        }
-        self.confirm.ask(&format!(
-            "Cancel the change that is scheduled for round {}? To keep it, wait for that round, or give its keys too.",
-            scheduled.round
-        ))
-    }
-
     /// Shows the super's answer. Then waits and activates, if the options ask for that.
     async fn finish(&self, api: &ApiClient, mut answer: Value, staging_time: Duration) -> Result<(), Failure> {
         let staged = decode::<StagedView>(&answer)?;
         let output = self.connection.output;
-        let is_shown_first = self.wait || !staged.warnings.is_empty();
+        let is_shown_first = self.wait || !staged.verdict.concerns.is_empty();
         if !self.activate {
             output.print(&answer, |_| staged_text(&staged) + &next_steps(&staged, &self.connection.as_typed()))?;
         } else if is_shown_first {
@@ -216,12 +198,8 @@ impl Stage {
             return Ok(());
         }
 
-        let activation = match self.confirm_cancellation(api, &staged).await {
-            Ok(()) => {
-                Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.confirm)).await
-            }
-            Err(declined) => Err(declined),
-        };
+        let activation =
+            Box::pin(self.activation.activate_when_ready(api, self.slot, &staged, staging_time, self.accept)).await;
         if activation.is_err() && !is_shown_first {
             // The policy stays staged, so its digest is needed. A closed output must not hide the activation's failure.
             let _ = output.explain(&staged_text(&staged));
@@ -301,7 +279,7 @@ fn activated_text(answer: &StagedView) -> String {
 
 fn remarks_text(answer: &StagedView) -> String {
     let notes = answer.notes.iter().chain(answer.handover.iter().flat_map(|handover| &handover.notes));
-    notes_text(notes) + &warnings_text(&answer.warnings) + &removed_text(answer)
+    notes_text(notes) + &concerns_text(&answer.verdict.concerns, None) + &removed_text(answer)
 }
 
 /// The line about the candidate that the staging has removed; empty if it has removed none.
@@ -359,7 +337,8 @@ fn differences_text(slot: Slot, differences: Option<&ShadowView>, is_period_give
 /// The run begins with the memory of a past round, so its differences may not show what an activation would lose.
 fn memory_text(handover: &HandoverView) -> String {
     let summary = handover.summary.iter().map(|text| sentences(&format!("if it is activated now, {}", field(text))));
-    summary.collect::<String>() + &notes_text(&handover.notes) + &warnings_text(&handover.warnings)
+    let warnings = handover.warnings.iter().map(|warning| sentences(&format!("warning: {warning}")));
+    summary.collect::<String>() + &notes_text(&handover.notes) + &warnings.collect::<String>()
 }
 
 #[cfg(test)]

@@ -30,16 +30,11 @@ impl PolicySwitch {
             return None;
         }
 
-        let round = RoundId(change.round.or_else(|| round_from_last_release(&change.what))?);
+        let round = RoundId(change.round?);
         let is_rollback = change.kind != "activation";
         let replaced = change.replaced.map(|policy| *policy);
         Some(Self { from: change.from?, to: change.to?, round, is_rollback, replaced })
     }
-}
-
-/// A super of release 0.15.0 sends the round only in the text.
-fn round_from_last_release(what: &str) -> Option<u64> {
-    what.split_once("from round ")?.1.split(';').next()?.parse().ok()
 }
 
 /// The switches of a slot, as far as they were read.
@@ -75,14 +70,11 @@ mod tests {
     use std::io::{BufRead, BufReader, Write};
     use std::net::TcpListener;
 
-    use kernel::{ChangeSubject, PolicyStep};
-
     use super::*;
 
     #[test]
-    fn the_first_round_of_a_switch_does_not_depend_on_its_text() {
+    fn a_switch_has_its_first_round_and_belongs_to_its_slot() {
         let change = ChangeView {
-            what: "from round 1".into(),
             kind: "activation".into(),
             slot: Some("ban".into()),
             from: Some("old".into()),
@@ -90,29 +82,8 @@ mod tests {
             round: Some(12),
             ..ChangeView::default()
         };
+        assert_eq!(PolicySwitch::of(change.clone(), Slot::Reward), None);
         assert_eq!(PolicySwitch::of(change, Slot::Ban).map(|switch| switch.round), Some(RoundId(12)));
-    }
-
-    #[test]
-    fn a_switch_of_the_last_release_has_its_first_round_and_belongs_to_its_slot() {
-        let round_of = |step, kind: &'static str, slot| {
-            let change = ChangeView {
-                what: ChangeSubject::Policy(Slot::Ban, step).to_string(),
-                kind: kind.into(),
-                slot: Some("ban".into()),
-                from: Some("old".into()),
-                to: Some("new".into()),
-                ..ChangeView::default()
-            };
-            PolicySwitch::of(change, slot).map(|switch| switch.round)
-        };
-        let round = RoundId(12);
-
-        assert_eq!(round_of(PolicyStep::Scheduled { round, emergency: true }, "activation", Slot::Ban), Some(round));
-        assert_eq!(round_of(PolicyStep::Scheduled { round, emergency: false }, "rollback", Slot::Ban), Some(round));
-        assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Ban), Some(round));
-        assert_eq!(round_of(PolicyStep::Returned(round), "automatic_rollback", Slot::Reward), None);
-        assert_eq!(round_of(PolicyStep::Cancelled(round), "cancelled", Slot::Ban), None);
     }
 
     /// A super whose change log has this number of pages.

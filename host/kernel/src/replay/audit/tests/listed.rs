@@ -131,7 +131,13 @@ fn a_backtest_of_a_stricter_policy_bans_a_listed_member_sooner() {
     let score_of = |ban: &str| {
         let (start, entries) = cluster.history_from(first_sync);
         let mut recording = Recording::new(start.clone());
-        let mut run = Run::on_history(start, (policy(ban), &policy_row(ban)), Rules::default(), Score::new(13, 10_000));
+        let mut run = Run::on_history(
+            start,
+            (policy(ban), &policy_row(ban)),
+            &Settings::default(),
+            Rules::default(),
+            Score::new(13, 10_000),
+        );
         for (index, command) in entries {
             run.advance(&recording.replay(index, command.clone()), &mut |inputs| decide(inputs, ban, REWARD));
         }

@@ -1,12 +1,14 @@
-//! The sentences about policies that fail, wait or pay nothing.
+//! The sentences about policies that fail, wait, pay nothing or take points.
 
 use api::action::ActionKind::*;
 use api::hint;
 use api::view::{Alert, AlertCode, HeldMember};
 use kernel::base::format::pluralize;
+use kernel::policies::FuelUse;
+use kernel::settlement::deductions::LargeDeductions;
 
 use super::Wording;
-use crate::alerts::decisions::{FailingPolicy, HeldMoves, StoppedPay, UnreadyPolicy};
+use crate::alerts::decisions::{FailingPolicy, HeldMoves, HighFuel, StoppedPay, UnreadyPolicy};
 
 impl Wording for HeldMoves<'_> {
     fn alert(&self) -> Alert {
@@ -43,8 +45,12 @@ impl Wording for FailingPolicy {
         };
 
         let hint = match (&self.limit, &self.failure) {
-            (Some(limit), _) => hint![format!("{limit} was lowered; raise it with "), SetSetting.of([limit])],
-            (None, Some(failure)) => hint![failure.hint(slot)],
+            (Some(limit), failure) => hint![
+                format!("{limit} was lowered; raise it with "),
+                SetSetting.of([limit]),
+                failure.as_ref().map(|failure| failure.compensation_hint(slot)).unwrap_or_default()
+            ],
+            (None, Some(failure)) => failure.hint(slot, self.previous.as_ref()),
             (None, None) => hint!["the leader's log has the fault; ", RollBackPolicy.of([slot]), " ends the policy"],
         };
         AlertCode::PolicyFailing.alert(summary, hint).label("slot", slot)
@@ -60,7 +66,6 @@ impl Wording for StoppedPay {
         let nodes = pluralize(&self.members, "node is", "nodes are");
         let summary = format!("no points were paid for {} rounds, although {nodes} up; {cause}", self.rounds);
 
-        // After faults, a rollback may pay credit again, and only the other alert knows that.
         let hint = if self.has_fault {
             hint!["the policy fails; follow the hint of the alert `policy_failing`"]
         } else {
@@ -73,5 +78,43 @@ impl Wording for StoppedPay {
             ]
         };
         AlertCode::PayStopped.alert(summary, hint)
+    }
+}
+
+impl Wording for HighFuel {
+    fn alert(&self) -> Alert {
+        let Self { slot, name, used: FuelUse { round, members, .. }, percent } = self;
+        let nodes = pluralize(members, "node", "nodes");
+        let summary = format!(
+            "the {slot} policy {name} needed {percent} % of its fuel in round {round}, with {nodes}; beyond the limit, it \
+             fails and decides nothing"
+        );
+        let hint = hint![
+            "make the policy cheaper, or raise policy_limits.fuel_base or policy_limits.fuel_member with ",
+            SetSetting
+        ];
+        AlertCode::PolicyFuelHigh.alert(summary, hint).label("slot", slot)
+    }
+}
+
+impl Wording for LargeDeductions {
+    fn alert(&self) -> Alert {
+        let Self { policy, first_round, last_round, points, members } = self;
+        let points = pluralize(&points.0, "point", "points");
+        let taken = if first_round == last_round {
+            format!("{points} from {members} nodes in round {first_round}")
+        } else {
+            format!("{points} from up to {members} nodes a round, in the rounds from {first_round} to {last_round}")
+        };
+
+        let hint = hint![
+            ListRewards,
+            " shows the deductions. If they are a mistake, correct the policy or its input, and give them back with ",
+            GiveBackDeductions.of([policy.to_string(), first_round.to_string()]),
+            "; an earlier round also covers smaller deductions. In either case, ",
+            AcceptPolicy.of(["reward"]),
+            " ends this alert"
+        ];
+        AlertCode::LargeDeductions.alert(format!("the reward policy took {taken}, which is more than it paid"), hint)
     }
 }

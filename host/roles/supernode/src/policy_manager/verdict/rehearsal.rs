@@ -186,7 +186,7 @@ fn run_on_records(
     let concerns = found.iter().map(|concern| {
         let kind = match concern {
             SigningConcern::Fails { .. } => ConcernKind::Faults,
-            SigningConcern::RefusesMost { .. } => ConcernKind::Other,
+            SigningConcern::RefusesMost { .. } => ConcernKind::RefusesMost,
             SigningConcern::NoVerdict(_) | SigningConcern::NoRecords => ConcernKind::NoResult,
         };
         PolicyConcern::new(kind, concern.to_string())

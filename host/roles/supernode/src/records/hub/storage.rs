@@ -19,8 +19,7 @@ use super::{DiskReport, Hub};
 /// Time between the leader's checks for facts that the log lacks.
 const FACTS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What a validator has reported about itself on its current stream. A result is `None` until it arrives, and release
-/// 0.15.0 sends none.
+/// What a validator has reported about itself on its current stream. A result is `None` until it arrives.
 #[derive(Clone, Debug, Default)]
 pub struct SelfChecks {
     /// The age of the stream.

@@ -111,7 +111,7 @@ async function recheck(condition) {
  * tag, which covers more than that. So the request is repeated with the current tag while the preview is still true.
  */
 export async function send(method, path, body, { key, condition } = {}) {
-  // A super of the previous release has fewer tags, and a proxy can remove them.
+  // A proxy can remove the tags.
   let tag = condition && (condition.tag ?? (await recheck(condition)));
   for (let attempt = 1; ; attempt++) {
     const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }), ...(tag && { "if-match": tag }) };

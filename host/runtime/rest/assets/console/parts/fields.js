@@ -16,7 +16,6 @@ export const PublicityField = ({ what }) => html`
     <option value="true">Declare it public</option>
   </select></label>`;
 
-/** A super of the previous release refuses the field in some requests, so it is sent only if it is set. */
 export const readPublicity = (values) => (values.declare_public ? { declare_public: true } : {});
 
 export const KeyField = (props) =>

@@ -68,17 +68,16 @@ function DryRun({ slot, policy }) {
   return html`<${Loaded} from=${result} label="Repeating the latest rounds with this policy…">${dryRunReport}<//>`;
 }
 
-/** A super of the previous release may answer at the same address, and sends no verdict. */
-const warningsOf = (verdict, plain) => verdict?.concerns.map((concern) => concern.text) ?? plain;
+const warningsOf = ({ verdict }) => verdict.concerns.map((concern) => concern.text);
 
 /** The texts of the super's concerns. A failed read is no pass, but it must not block an urgent change either. */
 const readWarnings = (slot, policy) =>
   get(`v1/policies/${slot}/warnings?digest=${policy.digest}`).then(
-    ({ verdict, warnings }) => warningsOf(verdict, warnings),
+    warningsOf,
     (error) => [`the policy was not checked: ${error.message}`],
   );
 
-/** As with the commands, any concern needs a confirmation. The form cannot be sent without it. */
+/** As at a terminal, any concern or warning needs a confirmation. The form cannot be sent without it. */
 const question = (warnings) =>
   warnings.length > 0 &&
   html`${warnings.map(warningParagraph)}
@@ -129,7 +128,7 @@ export const stage = (slot, active) => ({
       effect: html`<p>Staging affects no node: each super only compiles and tests the policy.${describeHandover(candidate)}</p>
         ${candidate.removes && html`<p>The slot is full, so this removes its oldest candidate, ${policyName(candidate.removes)}.</p>`}
         ${candidate.handover.notes.map((note) => html`<p>Note: ${note}.</p>`)}
-        ${warningsOf(candidate.verdict, candidate.handover.warnings).map(warningParagraph)}
+        ${warningsOf(candidate).map(warningParagraph)}
         ${slot === "check" ? checkPreview(candidate.diff, () => component, config, isDeclaredPublic) : changes}
         <${Reasons} reasons=${candidate.about.reasons} />`,
       async apply() {
@@ -199,7 +198,7 @@ export const rollBack = (slot) => ({
         hint: `Missing: ${missing}. Approvers run \`${approveCommand(slot, previous)}\`.`,
       });
     }
-    const warnings = scheduled ? [] : await readWarnings(slot, previous);
+    const warnings = !previous || scheduled?.digest === previous.digest ? [] : await readWarnings(slot, previous);
     return {
       effect: !previous
         ? html`<p>This cancels the switch to ${policyName(scheduled.policy)}. ${active ? `${policyName(active)} stays active.` : "The slot stays empty."}</p>

@@ -28,9 +28,9 @@ const FAILURE_COLUMNS = {
   Policy: (failure) => html`${failure.name} ${code(short(failure.digest))}`,
   When: (failure) => `${time(failure.time_ms)}, round ${failure.round}`,
   Why: (failure) => [failure.kind, failure.message].filter(Boolean).join(": "),
-  Result: (failure) => {
-    if (failure.stays_because) return `stays active, because ${failure.stays_because}; its faulty rounds decide nothing`;
-    return failure.replaced ? "replaced automatically" : "not replaced";
+  Result: ({ replaced, faulty_rounds: rounds }) => {
+    if (replaced) return "replaced automatically";
+    return rounds ? `stays active; ${count(rounds.count, "round")} from round ${rounds.first} on decided nothing` : "stays active";
   },
 };
 

@@ -92,6 +92,7 @@ mod tests {
             is_held: false,
             continues_exclusion: false,
             away: TimeAway::default(),
+            deductions: Points::ZERO,
         }
     }
 
@@ -120,6 +121,13 @@ mod tests {
     #[test]
     fn the_marks_of_the_guardrails_round_trip() {
         let row = |at: u32| Hot { is_held: at & 1 != 0, continues_exclusion: at & 2 != 0, ..hot(&mut Draw::new(1)) };
+        let rows: Vec<_> = (0..4).map(|at| (MemberNumber(at), row(at))).collect();
+        assert_eq!(decode_block(0, &hot_columns::encode(&rows)).unwrap(), rows);
+    }
+
+    #[test]
+    fn deductions_round_trip() {
+        let row = |at: u32| Hot { deductions: Points(7 * i64::from(at)), ..hot(&mut Draw::new(1)) };
         let rows: Vec<_> = (0..4).map(|at| (MemberNumber(at), row(at))).collect();
         assert_eq!(decode_block(0, &hot_columns::encode(&rows)).unwrap(), rows);
     }

@@ -22,8 +22,11 @@ const FIRST_COLUMNS: usize = 27;
 const FACTS_MARKER: u8 = 2;
 const FACTS_COLUMNS: usize = 34;
 /// The first byte of a block that also needs the time away of feature level 8.
-const MARKER: u8 = 3;
-const COLUMNS: usize = 35;
+const AWAY_MARKER: u8 = 3;
+const AWAY_COLUMNS: usize = 35;
+/// The first byte of a block that also needs the deductions of feature level 16.
+const MARKER: u8 = 4;
+const COLUMNS: usize = 36;
 
 // The position of a value in these lists is stored, and so is that in the lists `ALL` of the facts.
 const QUEUE_STATES: [QueueState; 6] = {
@@ -40,8 +43,10 @@ type RareFields = (usize, Option<Digest>, Option<PendingBan>);
 pub(super) fn encode(rows: &[(MemberNumber, Hot)]) -> Vec<u8> {
     let numbers: Vec<_> = rows.iter().zip(0..).map(|(row, position)| to_numbers(row, position)).collect();
     let mut bytes = Vec::with_capacity(rows.len() * 8);
-    let (marker, columns) = if rows.iter().any(|(_, hot)| hot.away.ms != 0) {
+    let (marker, columns) = if rows.iter().any(|(_, hot)| hot.deductions != Points::ZERO) {
         (MARKER, COLUMNS)
+    } else if rows.iter().any(|(_, hot)| hot.away.ms != 0) {
+        (AWAY_MARKER, AWAY_COLUMNS)
     } else if rows.iter().any(|(_, hot)| hot.last_seen.is_some() || hot.passed_by != 0) {
         (FACTS_MARKER, FACTS_COLUMNS)
     } else {
@@ -77,6 +82,7 @@ pub(super) fn count_columns(bytes: &[u8]) -> Option<usize> {
     match *bytes.first()? {
         FIRST_MARKER => Some(FIRST_COLUMNS),
         FACTS_MARKER => Some(FACTS_COLUMNS),
+        AWAY_MARKER => Some(AWAY_COLUMNS),
         MARKER => Some(COLUMNS),
         _ => None,
     }
@@ -159,11 +165,12 @@ fn to_numbers((number, hot): &(MemberNumber, Hot), position: u32) -> [u64; COLUM
         facts.excuse.and_then(|excuse| excuse.until).unwrap_or_default().0,
         served_ms,
         hot.away.ms,
+        hot.deductions.0.cast_unsigned(),
     ]
 }
 
 fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber, Hot)> {
-    let [.., away_ms] = numbers;
+    let [.., away_ms, deductions] = numbers;
     let mut numbers = numbers.into_iter();
     let mut next = || numbers.next().unwrap_or(0);
 
@@ -206,6 +213,7 @@ fn from_numbers(numbers: [u64; COLUMNS], position: u32) -> Option<(MemberNumber,
             last_known: value_of(&PRESENCES, next())?,
         }),
         passed_by: next().try_into().ok()?,
+        deductions: Points(deductions.cast_signed()),
         last_seen: None,
         held_by: None,
         pending_ban: None,

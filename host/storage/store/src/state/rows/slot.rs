@@ -84,6 +84,7 @@ mod tests {
             saved: None,
             has_decided: None,
             previous_has_decided: None,
+            rolled_back: None,
         }
     }
 

@@ -154,7 +154,7 @@ impl Report {
                 self.round(*round)
             ));
         }
-        if is_new && let Some(round) = score.rollback_round {
+        if is_new && let Some(round) = score.failed_round {
             notes.push(format!("{label} failed too often; its figures end with round {}", self.round(round)));
         }
 

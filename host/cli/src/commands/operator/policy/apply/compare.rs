@@ -1,16 +1,15 @@
 //! Compares the policies of a file with those of the cluster.
 //!
 //! Equal digests are not enough for a second run to change nothing. Each release has its own build of a built-in
-//! policy, and each build in JavaScript or Python gives another component. So these compare by a label.
+//! policy, and any of these counts. Each build in JavaScript or Python gives another component, so these compare by a label.
 
 use std::cmp::Reverse;
 use std::path::Path;
 
 use api::typed::Typed;
-use api::view::{FailureView, PoliciesView, PolicyView};
+use api::view::{PoliciesView, PolicyConcern, PolicyView, SlotView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::text::field;
 use config::{Component, PolicySource};
 use kernel::Digest;
 use kernel::policies::interface::Slot;
@@ -57,10 +56,10 @@ pub enum SlotState {
 
 /// What makes a stored component with other bytes count as that of the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Label {
-    /// The name of a built-in policy.
-    Name,
-    /// The digest of the sources, which a build writes into the component.
+pub enum Equivalence {
+    /// Another release has shipped it as the same built-in policy.
+    Release,
+    /// It has the same label `revision`: the digest of the sources, which a build writes into the component.
     Revision,
 }
 
@@ -81,9 +80,7 @@ pub struct SlotPlan {
     /// The digest of the policy that is active or scheduled, or that is to be activated.
     pub digest: Typed<Digest>,
     /// `None` if the digest is that of the file's own component.
-    pub label: Option<Label>,
-    /// The fault for which the cluster has replaced this policy.
-    replaced_after: Option<FailureView>,
+    pub equivalence: Option<Equivalence>,
     pub replaced_change: Option<ReplacedChange>,
     /// `None` until the cases have run, and unless the policy is a project.
     pub passed_cases: Option<usize>,
@@ -92,24 +89,17 @@ pub struct SlotPlan {
 }
 
 impl SlotPlan {
-    /// Without this refusal, every run in CI would bring the failing policy back. `options` are those of the connection.
-    pub fn refuse_if_replaced(&self, options: &str) -> Result<(), Failure> {
-        let Some(failure) = &self.replaced_after else { return Ok(()) };
-        let digest = field(&failure.digest);
-        Err(Failure::new(
-            format!("nothing was changed, because {}", field(&failure.summary(self.policy.slot))),
-            format!(
-                "correct the policy; to try it again as it is, run `pingward policy activate {digest}{options}`. If \
-                     the cluster no longer stores it, use `pingward policy stage` with `--activate`"
-            ),
-        ))
+    /// What the super had against the policy in its preview.
+    pub fn concerns(&self) -> &[PolicyConcern] {
+        let verdict = self.preview.as_ref().and_then(|preview| preview.view.verdict.as_ref());
+        verdict.map_or(&[], |verdict| &verdict.concerns)
     }
 }
 
 /// A policy of the cluster that counts as the file's.
 struct Match<'a> {
     stored: &'a PolicyView,
-    label: Option<Label>,
+    equivalence: Option<Equivalence>,
 }
 
 pub async fn compare(api: &ApiClient, policies: Vec<FilePolicy>) -> Result<Vec<SlotPlan>, Failure> {
@@ -127,11 +117,11 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
     let mut matches = Vec::new();
     for stored in policies_of_slot(cluster, policy.slot) {
         if stored.digest == own_digest {
-            matches.push(Match { stored, label: None });
+            matches.push(Match { stored, equivalence: None });
         } else if stored.config_digest == config_digest
-            && let Some(label) = shared_label(api, &policy, stored).await?
+            && let Some(equivalence) = find_equivalence(api, &policy, stored).await?
         {
-            matches.push(Match { stored, label: Some(label) });
+            matches.push(Match { stored, equivalence: Some(equivalence) });
         }
     }
 
@@ -147,13 +137,10 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         Some(_) if active.is_some() && scheduled.is_some() => (SlotState::Unchanged, active),
         Some(next) if scheduled.is_some() => (SlotState::Scheduled(next.round), scheduled),
         // Activating the active policy again cancels a scheduled change.
-        None | Some(_) => (SlotState::Differs, active.or_else(|| most_approved(&matches))),
+        None | Some(_) => {
+            (SlotState::Differs, active.or_else(|| rejected(&matches, row)).or_else(|| most_approved(&matches)))
+        }
     };
-
-    let is_match =
-        |digest: &Typed<Digest>| *digest == own_digest || matches.iter().any(|it| it.stored.digest == *digest);
-    let mut replaced = row.failures.iter().filter(|failure| failure.replaced && is_match(&failure.digest));
-    let replaced_after = if state == SlotState::Differs { replaced.next_back().cloned() } else { None };
 
     let replaced_round = round_of_change(cluster, policy.slot).filter(|_| state == SlotState::Differs);
     let replaced_change = replaced_round.map(|round| ReplacedChange {
@@ -162,15 +149,15 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         slots: Slot::ALL.into_iter().filter(|slot| round_of_change(cluster, *slot) == Some(round)).collect(),
     });
 
-    let label = chosen.and_then(|found| found.label);
+    let equivalence = chosen.and_then(|found| found.equivalence);
     if let Some(found) = chosen
-        && label.is_some()
+        && equivalence.is_some()
         && state != SlotState::Unchanged
     {
         policy.component = download_component(api, &found.stored.component).await?;
     }
     let digest = chosen.map_or_else(|| own_digest.into(), |found| found.stored.digest.clone());
-    Ok(SlotPlan { policy, state, digest, label, replaced_after, replaced_change, passed_cases: None, preview: None })
+    Ok(SlotPlan { policy, state, digest, equivalence, replaced_change, passed_cases: None, preview: None })
 }
 
 /// The round from which the slot has another policy than the active one.
@@ -180,21 +167,31 @@ fn round_of_change(cluster: &PoliciesView, slot: Slot) -> Option<u64> {
     (next.digest.as_ref() != row.active.as_ref().map(|active| &active.digest)).then_some(next.round)
 }
 
-async fn shared_label(api: &ApiClient, policy: &FilePolicy, stored: &PolicyView) -> Result<Option<Label>, Failure> {
+async fn find_equivalence(
+    api: &ApiClient,
+    policy: &FilePolicy,
+    stored: &PolicyView,
+) -> Result<Option<Equivalence>, Failure> {
     if let Component::Builtin(name) = &policy.source.component {
-        return Ok((stored.name.as_ref() == Some(name)).then_some(Label::Name));
+        return Ok(stored.is_builtin(name).then_some(Equivalence::Release));
     }
 
     let Some(revision) = authoring::revision_of(&policy.component) else { return Ok(None) };
     let component = download_component(api, &stored.component).await?;
-    Ok((authoring::revision_of(&component) == Some(revision)).then_some(Label::Revision))
+    Ok((authoring::revision_of(&component) == Some(revision)).then_some(Equivalence::Revision))
+}
+
+/// The build that was rolled back. A new one has another digest, so the super would have no concern about it.
+fn rejected<'a, 'b>(matches: &'a [Match<'b>], slot: &SlotView) -> Option<&'a Match<'b>> {
+    matches.iter().find(|found| {
+        found.stored.rolled_back
+            || slot.failures.iter().any(|failure| failure.replaced && failure.digest == found.stored.digest)
+    })
 }
 
 /// Approvers sign one build, so a new one would never have their signatures. A build without any is kept too, because
 /// an earlier run has asked them to sign it. `None` if the cluster has no approvers.
 fn most_approved<'a, 'b>(matches: &'a [Match<'b>]) -> Option<&'a Match<'b>> {
     let signed = matches.iter().filter_map(|found| Some((found.stored.approvals.as_ref()?.signed.len(), found)));
-    // Anybody who may stage can give a component the name of a built-in policy, so only signatures vouch for it.
-    let signed = signed.filter(|(count, found)| *count > 0 || found.label != Some(Label::Name));
-    signed.min_by_key(|(count, found)| (Reverse(*count), found.label.is_some())).map(|(_, found)| found)
+    signed.min_by_key(|(count, found)| (Reverse(*count), found.equivalence.is_some())).map(|(_, found)| found)
 }

@@ -13,10 +13,11 @@ use kernel::policies::interface::Slot;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::compare::{FilePolicy, Label, SlotPlan, SlotState};
+use super::compare::{Equivalence, FilePolicy, SlotPlan, SlotState};
 use crate::commands::author::backtest::{DryRun, PeriodOptions, no_rounds};
 use crate::commands::operator::change::{diff_texts, removed_keys_text};
 use crate::commands::operator::policy::approve::signers_text;
+use crate::commands::operator::policy::concerns::concerns_text;
 use crate::commands::operator::policy::stage::dry_run_here;
 use crate::commands::operator::policy::upload;
 
@@ -100,9 +101,9 @@ pub fn plan_text(plan: &SlotPlan) -> String {
     }
 
     let stored = short(&plan.digest);
-    parts.extend(plan.label.map(|label| match label {
-        Label::Name => format!("the cluster's build {stored} counts as this built-in policy, by its name"),
-        Label::Revision => format!("the cluster's build {stored} counts as this one, by its label `revision`"),
+    parts.extend(plan.equivalence.map(|equivalence| match equivalence {
+        Equivalence::Release => format!("the cluster's build {stored} is this built-in policy of another release"),
+        Equivalence::Revision => format!("the cluster's build {stored} counts as this one, by its label `revision`"),
     }));
     parts.join("; ")
 }
@@ -171,16 +172,14 @@ fn records_text(counts: Option<&RecordCounts>) -> String {
     format!("of {records}: {} newly refused, {} newly signed", counts.newly_refused, counts.newly_signed)
 }
 
-/// The notes and warnings about a slot, which follow the lines of all slots.
+/// The notes, warnings and concerns about a slot, which follow the lines of all slots.
 pub fn remarks_text(plan: &SlotPlan) -> String {
     let Some(Preview { view, .. }) = &plan.preview else { return String::new() };
     let slot = plan.policy.slot;
 
     let handover = view.handover.iter().flat_map(|handover| handover.summary.iter().chain(&handover.notes));
     let notes = view.notes.iter().chain(handover).map(|note| format!("note: {slot}: {}", field(note)));
-    let concerns = view.verdict.iter().flat_map(|verdict| &verdict.concerns);
-    let warnings = concerns.map(|concern| format!("warning: {slot}: {}", field(&concern.text)));
-    notes.chain(warnings).map(|line| sentences(&line)).collect()
+    notes.map(|line| sentences(&line)).collect::<String>() + &concerns_text(plan.concerns(), Some(slot))
 }
 
 /// A warning for each slot that would leave a change of several slots, while others keep its round.
@@ -208,10 +207,10 @@ pub fn plan_json(plan: &SlotPlan) -> Value {
         SlotState::Scheduled(round) => ("scheduled", Some(round)),
         SlotState::Differs => ("differs", None),
     };
-    let compared_by = match plan.label {
+    let compared_by = match plan.equivalence {
         None => "digest",
-        Some(Label::Name) => "name",
-        Some(Label::Revision) => "revision",
+        Some(Equivalence::Release) => "release",
+        Some(Equivalence::Revision) => "revision",
     };
 
     json!({

@@ -7,6 +7,8 @@ use crate::transcripts::world::{SimulatedRound, World, node, policy};
 use crate::{Command, FeatureLevel, Operation, Settings};
 
 const BEFORE: FeatureLevel = FeatureLevel(14);
+/// The last level with automatic rollbacks.
+const LAST: FeatureLevel = FeatureLevel(15);
 
 /// A cluster with one member, in which `first` has decided two rounds.
 fn cluster(level: FeatureLevel, first: &str) -> World {
@@ -54,7 +56,7 @@ fn set_last_resort(world: &mut World, name: &str) {
 fn an_only_policy_stays_after_traps_and_after_timeouts() {
     for (slot, name) in [(Slot::Reward, "flat"), (Slot::Ban, "strikes")] {
         for fault in [FaultKind::Trap, FaultKind::Deadline] {
-            let mut world = cluster(FeatureLevel::NEWEST, name);
+            let mut world = cluster(LAST, name);
             let issued = world.state.meta.issued;
             settle(&mut world, 30, Some(fault));
             assert_stays(&world, slot, name, NoPrevious);
@@ -78,7 +80,7 @@ fn a_reward_policy_returns_only_to_a_memory_that_knows_all_pay() {
         ("credit:1", "credit-copy:1", false),
     ] {
         for paid_rounds in [0, 2] {
-            let mut world = cluster(FeatureLevel::NEWEST, first);
+            let mut world = cluster(LAST, first);
             activate(&mut world, second);
             settle(&mut world, paid_rounds, None);
             fail(&mut world);
@@ -94,7 +96,7 @@ fn a_reward_policy_returns_only_to_a_memory_that_knows_all_pay() {
 
 #[test]
 fn a_reward_policy_whose_added_fields_were_deleted_does_not_return() {
-    let mut world = cluster(FeatureLevel::NEWEST, "credit:99");
+    let mut world = cluster(LAST, "credit:99");
     activate(&mut world, "credit2:99");
     settle(&mut world, 2, None);
     activate(&mut world, "credit2b:99");
@@ -104,7 +106,7 @@ fn a_reward_policy_whose_added_fields_were_deleted_does_not_return() {
 
 #[test]
 fn a_ban_policy_returns_with_its_old_memory() {
-    let mut world = cluster(FeatureLevel::NEWEST, "strikes");
+    let mut world = cluster(LAST, "strikes");
     activate(&mut world, "strikes2");
     settle(&mut world, 2, None);
     fail(&mut world);
@@ -113,7 +115,7 @@ fn a_ban_policy_returns_with_its_old_memory() {
 
 #[test]
 fn a_policy_that_ran_without_members_has_decided_nothing() {
-    let mut world = World::create(Settings::default(), &["flat"]);
+    let mut world = World::at_level(LAST, Settings::default(), &["flat"]);
     settle(&mut world, 3, None);
     activate(&mut world, "all:1");
     world.apply(Command::Join(world.join("A"))).reply.unwrap();
@@ -123,7 +125,7 @@ fn a_policy_that_ran_without_members_has_decided_nothing() {
 
 #[test]
 fn a_rollback_that_an_operator_has_also_asked_for_is_not_cancelled() {
-    let mut world = cluster(FeatureLevel::NEWEST, "credit:99");
+    let mut world = cluster(LAST, "credit:99");
     activate(&mut world, "credit-copy:1");
     settle(&mut world, 3, Some(FaultKind::Trap));
     world.operate("", Operation::Rollback(Slot::Reward)).reply.unwrap();
@@ -133,7 +135,7 @@ fn a_rollback_that_an_operator_has_also_asked_for_is_not_cancelled() {
 
 #[test]
 fn memory_from_the_files_of_a_restore_prevents_the_rollback() {
-    let mut backup = cluster(FeatureLevel::NEWEST, "credit:99");
+    let mut backup = cluster(LAST, "credit:99");
     activate(&mut backup, "credit-copy:1");
     let mut files = backup.clone();
     settle(&mut files, 2, None);
@@ -153,7 +155,7 @@ fn an_upgrade_cancels_a_scheduled_rollback_to_the_last_resort_or_to_no_policy() 
             set_last_resort(&mut world, "flat");
         }
         settle(&mut world, 3, Some(FaultKind::Trap));
-        world.raise_level(FeatureLevel::NEWEST);
+        world.raise_level(LAST);
         fail(&mut world);
         assert_stays(&world, Slot::Reward, "all:1", NoPrevious);
     }
@@ -166,7 +168,7 @@ fn after_an_upgrade_the_last_resort_expires_as_any_candidate() {
     settle(&mut world, CANDIDATE_ROUNDS + 1, None);
     assert!(world.state.policies.contains_key(&policy("flat")));
 
-    world.raise_level(FeatureLevel::NEWEST);
+    world.raise_level(LAST);
     settle(&mut world, 1, None);
     assert!(!world.state.policies.contains_key(&policy("flat")));
 }
@@ -176,7 +178,7 @@ fn after_an_upgrade_only_a_policy_that_has_decided_since_returns() {
     let mut world = cluster(BEFORE, "flat");
     set_last_resort(&mut world, "flat");
     activate(&mut world, "all:1");
-    world.raise_level(FeatureLevel::NEWEST);
+    world.raise_level(LAST);
     fail(&mut world);
     assert_stays(&world, Slot::Reward, "all:1", Untried);
 
@@ -195,7 +197,7 @@ fn a_last_resort_that_is_active_at_the_upgrade_stays_but_never_returns() {
     let mut world = cluster(BEFORE, "all:1");
     set_last_resort(&mut world, "flat");
     fail(&mut world);
-    world.raise_level(FeatureLevel::NEWEST);
+    world.raise_level(LAST);
     settle(&mut world, 2, None);
     assert_active(&world, Slot::Reward, "flat");
 
@@ -208,10 +210,25 @@ fn a_last_resort_that_is_active_at_the_upgrade_stays_but_never_returns() {
 fn a_slot_that_is_neutral_at_the_upgrade_does_not_become_neutral_again() {
     let mut world = cluster(BEFORE, "all:1");
     fail(&mut world);
-    world.raise_level(FeatureLevel::NEWEST);
+    world.raise_level(LAST);
     assert_eq!(world.state.slot(Slot::Reward).row.active, None);
 
     activate(&mut world, "all:2");
     fail(&mut world);
     assert_stays(&world, Slot::Reward, "all:2", NoPrevious);
+}
+
+#[test]
+fn an_upgrade_cancels_a_scheduled_rollback_and_no_other_follows() {
+    for (slot, first, second) in [(Slot::Reward, "flat", "all:1"), (Slot::Ban, "strikes", "strikes2")] {
+        let mut world = cluster(LAST, first);
+        activate(&mut world, second);
+        settle(&mut world, 3, Some(FaultKind::Trap));
+        assert!(world.state.slot(slot).row.scheduled.unwrap().is_rollback);
+
+        world.raise_level(FeatureLevel::NEWEST);
+        settle(&mut world, 30, Some(FaultKind::Trap));
+        assert_active(&world, slot, second);
+        assert!(!world.state.recent_failure(slot).unwrap().caused_rollback);
+    }
 }
