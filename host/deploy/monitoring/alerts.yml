@@ -488,8 +488,40 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds, or was replaced automatically in the last 24 hours. Its faulty rounds decide nothing."
-          description: "`pingward status` says whether the policy stays active, and what to do. Raise the limit that it exceeds, or activate a corrected policy. Then pay for unpaid rounds with `pingward compensate`."
+          summary: "The {{ $labels.slot }} policy failed in the last 15 minutes or 10 rounds. It stays active, and its faulty rounds decide nothing."
+          description: "`pingward status` names the fault and its rounds. Raise the limit that the policy exceeds, activate a corrected one, or run `pingward policy rollback {{ $labels.slot }}`. Then pay for unpaid rounds with `pingward compensate`."
+      - alert: PingwardPolicyFuelHigh
+        expr: |-
+          max by (cluster, slot) (pingward_alerts{code="policy_fuel_high"}) > 0
+          or on (cluster, slot) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardPolicyFuelHigh", alertstate="firing"})
+            unless on (cluster) (pingward_alerts{code="policy_fuel_high"})
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.slot }} policy has needed 80 % of its fuel or more. Beyond the limit, it fails and decides nothing."
+          description: "Make the policy cheaper, or raise `policy_limits.fuel_base` or `policy_limits.fuel_member` with `pingward cluster set`."
+      - alert: PingwardLargeDeductions
+        expr: |-
+          max by (cluster, about) (pingward_alerts{code="large_deductions"}) > 0
+          or on (cluster, about) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardLargeDeductions", alertstate="firing"})
+            unless on (cluster, about) (
+              ALERTS{alertname="PingwardLargeDeductions", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="large_deductions"} or pingward_alerts{code="large_deductions", about=""} == 0)
+              unless on (cluster, about) label_replace(pingward_alerts_unknown{code="large_deductions"} > 0, "about", "$1", "subject", "(.*)")
+            )
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "In a round, the reward policy took more points than it paid, from more nodes than the guardrails would let a policy ban."
+          description: "`pingward rewards` shows the deductions. If they are a mistake, `pingward status` has the command that gives them back. In either case, `pingward policy accept reward` ends the alert."
       - alert: PingwardPayStopped
         expr: |-
           max by (cluster, about) (pingward_alerts{code="pay_stopped"}) > 0
@@ -508,7 +540,7 @@ groups:
           severity: warning
         annotations:
           summary: "Nodes are up, but none has earned points for six rounds or more. That is over twice as long as any recent pause."
-          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy. If the policy has no faults, you can also run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
+          description: "`pingward nodes` lists the nodes, and `pingward explain` with one of their names shows the policy's reason. Correct the labels or the policy, or run `pingward policy rollback reward`. If the pause is intended: `pingward policy accept reward`."
       - alert: PingwardPolicyNotPrepared
         expr: |-
           max by (cluster, name, slot) (pingward_alerts{code="policy_cannot_run"}) > 0

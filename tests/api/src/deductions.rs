@@ -3,7 +3,7 @@
 use kernel::policies::interface::Slot;
 use kernel::{Answer, Command, FeatureLevel};
 use serde_json::{Value, json};
-use store::Disks;
+use supernode::group::Disks;
 
 use super::rig::{BAN_POLICY, Rig, RigOptions, column, id, settlement};
 

@@ -10,7 +10,7 @@ use follower::FollowerPart;
 use kernel::base::envelope::CLAIM_TYPE;
 use kernel::policies::interface::Slot;
 use kernel::testing::PolicyUpload;
-use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Reply, RoundId, Settings, State};
+use kernel::{AuthMethod, ClusterEvent, Command, Digest, NodeId, Operation, Reply, RoundId, Settings, State};
 use local::tasks::infallible;
 use net::addresses::is_own_address;
 use net::keys::NodeKey;

@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.16.0
+    app.kubernetes.io/version: 0.17.0
 spec:
   maxUnavailable: 1
   selector:
@@ -27,7 +27,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.16.0
+    app.kubernetes.io/version: 0.17.0
 data:
   node.toml: |
     [cluster]
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.16.0
+    app.kubernetes.io/version: 0.17.0
 spec:
   clusterIP: None
   # Nodes must reach each other to become ready.
@@ -74,7 +74,7 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.16.0
+    app.kubernetes.io/version: 0.17.0
 spec:
   selector:
     app.kubernetes.io/name: pingward
@@ -92,9 +92,9 @@ metadata:
     app.kubernetes.io/component: super
     app.kubernetes.io/instance: pingward
     app.kubernetes.io/name: pingward
-    app.kubernetes.io/version: 0.16.0
+    app.kubernetes.io/version: 0.17.0
   annotations:
-    checksum/pod: "98e8ad694b147243bca9d4b2ae205fbf39eaa0369f7f71c6dec4abfd85c5a122"
+    checksum/pod: "78e8e0d3184b4f209fee20a6bfef1cd364b99fa3be84b19430db502eb1023bdf"
 spec:
   replicas: 3
   serviceName: pingward-super-headless
@@ -143,7 +143,7 @@ spec:
           value: $(POD_NAME)
         - name: PINGWARD_LISTEN__ADVERTISE
           value: $(POD_NAME).pingward-super-headless.pingward.svc.cluster.local:7001
-        image: pingward:0.16.0
+        image: pingward:0.17.0
         imagePullPolicy: IfNotPresent
         livenessProbe:
           failureThreshold: 6

@@ -4,13 +4,13 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
+use kernel::SettingChange;
 use kernel::checks::exchange::{Request, Seed};
 use kernel::checks::filter::{Filter, Network};
 use kernel::checks::result::{CheckOutcome, HostReason};
 use kernel::checks::service::Service;
 use kernel::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
 use kernel::round::Presence;
-use kernel::{Operation, SettingChange};
 use net::joining::client::{SetupClient, SetupError};
 use net::known_peers::KnownPeers;
 use server::Replica as _;

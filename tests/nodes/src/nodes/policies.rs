@@ -1,7 +1,6 @@
 //! Tests how a follower learns of active, scheduled and cancelled policies.
 
 use follower::FollowerPart;
-use kernel::Operation;
 use rest::bus::Subscription;
 use serde_json::Value;
 

@@ -166,7 +166,7 @@ fn kind(record: &kernel::SlotRecord) -> Option<FaultKind> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_meanwhile() {
+async fn a_policy_that_traps_stays_on_all_supers_even_if_the_leader_dies_meanwhile() {
     let mut cluster = TestCluster::of(3, 1_000).await;
     let followers = cluster.followers(3).await;
     let leader = cluster.leader().await;
@@ -179,8 +179,17 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
     let (dies, _) = cluster.leading().await;
     cluster.kill(dies).await;
     let leader = cluster.leader().await;
-    until(&leader, |state| is_active(state, before) && state.slot(Slot::Ban).row.scheduled.is_none()).await;
+    until(&leader, |state| state.slot(Slot::Ban).row.faults.len() >= 5).await;
     cluster.start(dies).await;
+    cluster.rounds(2).await;
+
+    // The super that was restarted knows of all faults too.
+    for supernode in &cluster.supers {
+        let failure = group(supernode.node()).read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
+        assert!(failure.policy == bad && failure.series.unwrap().rounds >= 5, "{failure:?}");
+    }
+    cluster.operate(Operation::Rollback(Slot::Ban)).await.unwrap();
+    until(&cluster.leader().await, |state| is_active(state, before)).await;
 
     let last = cluster.rounds(2).await.0;
     let records: Vec<_> = cluster
@@ -194,16 +203,11 @@ async fn a_policy_that_traps_is_replaced_on_all_supers_even_if_the_leader_dies_m
     // A round that is suspect because the leader changed does not call the ban policy.
     let faults = failed.iter().filter(|record| kind(record) == Some(FaultKind::Trap)).count();
     assert!(
-        faults >= 3 && failed.iter().all(|record| matches!(kind(record), Some(FaultKind::Trap) | None)),
+        faults >= 5 && failed.iter().all(|record| matches!(kind(record), Some(FaultKind::Trap) | None)),
         "{failed:?}"
     );
     assert!(!others.is_empty() && others.iter().all(|record| record.policy == Some(before) && record.fault.is_none()));
 
-    // The super that was restarted knows of the rollback too.
-    for supernode in &cluster.supers {
-        let failure = group(supernode.node()).read(|state| state.recent_failure(Slot::Ban).cloned()).unwrap();
-        assert_eq!((failure.policy, failure.kind, failure.caused_rollback), (bad, Some(FaultKind::Trap), true));
-    }
     assert_no_strikes(cluster.supers()[0], &followers).await;
 
     for node in followers {
