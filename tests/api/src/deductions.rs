@@ -45,15 +45,12 @@ async fn the_totals_begin_with_the_new_level_but_earlier_deductions_are_given_ba
 
 #[tokio::test]
 async fn a_search_does_not_pass_over_rounds_that_are_no_longer_stored() {
-    let options = RigOptions { history_bytes: 1, ..RigOptions::default() };
+    let options = RigOptions { history_bytes: 20_000, ..RigOptions::default() };
     let mut rig = Rig::with_options(&Disks::memory(), options).await.with_followers(1).await;
-    let oldest = loop {
+    for _ in 0..80 {
         rig.settle(&[]).await;
-        let oldest = rig.read("/v1/rounds?after=0&limit=1").await["rounds"][0]["round"].as_u64().unwrap();
-        if oldest > 1 {
-            break oldest;
-        }
-    };
+    }
+    let oldest = rig.read("/v1/rounds").await["since"]["round"].as_u64().unwrap();
 
     let refused = rig.operate("GET", &route(&rig), &Value::Null).await;
     assert_eq!(refused.code(), "unknown_round");

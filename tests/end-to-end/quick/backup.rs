@@ -253,7 +253,7 @@ fn the_reward_policys_memory_returns_with_the_points() {
     assert_eq!(json(&site, &["audit"])["result"], "confirmed");
 
     // After another policy, the backup's one gets its saved memory, which may not fit the points.
-    site.run_ok(&["policy", "stage", "reward", "builtin:reward-flat", "--activate", "--yes"]);
+    site.run_ok(&["policy", "stage", "reward", "builtin:reward-flat", "--activate", "--accept-warnings"]);
     until("the other policy", || (memory()["schema"]["name"] != "ripe-atlas/1").then_some(()));
     process.stop();
     site.run_ok(&["cluster", "restore", "lab.backup", "--replace"]);

@@ -63,7 +63,6 @@ fn sample(leaf: &Leaf, argument: &Arg) -> String {
         let file = match (leaf.name.as_str(), name) {
             (_, "new_key") => "new.key",
             (_, "key" | "owner_key" | "owner") => "signer.key",
-            ("compensate", _) => "lines.csv",
             ("policy apply", _) => "policies.toml",
             ("nodes sync", _) => "list.txt",
             ("submit" | "sign", _) => "request.json",
@@ -104,6 +103,7 @@ fn further_arguments(command: &str) -> &'static [(&'static str, &'static str)] {
         "nodes set" => &[("node", "home"), ("class", "1")],
         "record retry" => &[("all", "")],
         "record import" => &[("file", "note.txt")],
+        "compensate" => &[("file", "lines.csv")],
         "cluster page" => &[("title", "Mirrors")],
         "cluster restore" | "cluster rejoin" => &[("config", "super.toml"), ("file", "note.txt")],
         "policy stage" => &[("file", "builtin:reward-flat")],

@@ -26,7 +26,7 @@ fn earned_points_pay_for_records_and_every_step_names_the_fee() {
     let follower = Site::of_follower(folder.path(), "follower", &site);
     let _follower = follower.start();
     seal_record(&follower, "free");
-    site.run_ok(&words("policy activate reward-table --yes"));
+    site.run_ok(&words("policy activate reward-table --accept-warnings"));
     process.wait_for_line("the logged fee", |line| line.contains("has changed from 0 points to 5 points plus 2"));
     for node in [&site, &validator, &follower] {
         let fee = json!({ "each": 5, "per_kib": 2 });

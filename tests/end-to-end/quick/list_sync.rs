@@ -157,7 +157,7 @@ fn a_column_is_published_once_an_active_policy_reads_it() {
     site.run_ok(&stage);
     assert_eq!(labels_after_sync()["tier"], Value::Null, "a candidate chooses no column");
 
-    site.run_ok(&[&stage[..], &["--activate", "--yes"]].concat());
+    site.run_ok(&[&stage[..], &["--activate", "--accept-warnings"]].concat());
     let is_active = || get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"] == "reward-table";
     until("the activation", || is_active().then_some(()));
     assert_eq!(labels_after_sync(), json!({ "tier": "gold" }));

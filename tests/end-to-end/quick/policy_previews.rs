@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 fn activate(site: &Site, slot: &str, component: &str, config: &Value) -> String {
     let text = config.to_string();
-    let output = site.run_ok(&["policy", "stage", slot, component, "--policy-config", &text, "--activate", "--yes"]);
+    let output =
+        site.run_ok(&["policy", "stage", slot, component, "--policy-config", &text, "--activate", "--accept-warnings"]);
     until("the new config", || {
         (get(&site.api, "/v1/policies")["slots"][slot]["active"]["config"] == *config).then_some(())
     });
@@ -90,7 +91,7 @@ fn a_dropped_key_config_or_label_gets_a_note() {
     let text = activate(&site, "reward", "builtin:reward-table", &json!({ "rules": [{ "points": 3 }] }));
     assert!(text.contains("note: the config leaves out `max_points`, so that key returns to its default"), "{text}");
 
-    all_output("policy rollback reward --reason wrong --yes");
+    all_output("policy rollback reward --reason wrong --accept-warnings");
     until("the rollback", || {
         (get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["config"]["max_points"] == 99).then_some(())
     });

@@ -51,7 +51,7 @@ fn staging_and_apply_ask_about_a_reading_that_the_cluster_does_not_keep() {
     }
 
     site.run_ok(&["cluster", "set", "readings.names", "pm25,temp"]);
-    let output = site.run_ok(&["policy", "apply", "policies.toml", "--yes"]);
+    let output = site.run_ok(&["policy", "apply", "policies.toml", "--accept-warnings"]);
     assert!(!output.contains("readings.names"), "{output}");
     assert!(output.contains("readings.temp.max") && !output.contains("max_deviation"), "{output}");
 }

@@ -55,7 +55,7 @@ fn pay_follows_a_label_and_time_switched_off_counts_against_the_uptime() {
         text
     };
     let table = r#"{"rules":[{"labels":{"country":"NZ"},"points":30}]}"#;
-    let staged = operate(&["policy", "stage", "reward", "--policy-config", table, "--activate", "--yes"]);
+    let staged = operate(&["policy", "stage", "reward", "--policy-config", table, "--activate", "--accept-warnings"]);
     assert!(staged.contains("would pay nobody"), "{staged}");
     operate(&["nodes", "set", "kiwi", "--label", "country=AU,NZ"]);
     until("the pay by label", || operate(&["explain", "kiwi"]).contains("got 30 points").then_some(()));

@@ -249,7 +249,7 @@ fn a_failing_service_earns_nothing_and_a_broken_check_leaves_the_mirror_list() {
     }
 
     let broken = r#"{"path":"/missing"}"#;
-    site.run_ok(&["policy", "stage", "check", "--policy-config", broken, "--activate", "--yes"]);
+    site.run_ok(&["policy", "stage", "check", "--policy-config", broken, "--activate", "--accept-warnings"]);
     for name in LISTED {
         // That many failures would suspend a node that had no other excuse than the first two.
         until("five failed checks", || (failed_rounds(site, name).len() >= 5).then_some(()));

@@ -96,7 +96,7 @@ fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
     wait_until_paid(&site.api, "a");
     let active = || get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"].clone();
 
-    let (_, text) = operate(&site, "policy stage reward builtin:work-share --activate --in 7d --yes");
+    let (_, text) = operate(&site, "policy stage reward builtin:work-share --activate --in 7d --accept-warnings");
     assert!(text.contains("would pay nobody"), "{text}");
     assert!(!text.contains("memory"), "{text}");
     let (_, text) = operate(&site, "policy rollback reward");
@@ -104,8 +104,8 @@ fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
     assert_eq!(active(), "reward-flat");
 
     let (_, text) = operate(&site, "policy activate work-share");
-    assert!(text.contains("would pay nobody") && text.contains("despite the warning?"), "{text}");
-    assert_eq!(operate(&site, "policy activate work-share --yes").0, 0);
+    assert!(text.contains("would pay nobody") && text.contains("because of a concern"), "{text}");
+    assert_eq!(operate(&site, "policy activate work-share --accept-warnings").0, 0);
     wait_for_alert(&site, true);
     assert_eq!(operate(&site, "policy accept reward").0, 0);
     wait_for_alert(&site, false);
@@ -126,12 +126,12 @@ fn the_words_about_memory_are_those_of_the_incoming_policy() {
         let slot = || get(&site.api, "/v1/policies")["slots"]["reward"].take();
         until("the swap", || slot()["scheduled"].is_null().then_some(()));
     };
-    let stage = |policy: &str| format!("policy stage reward builtin:{policy} --activate --yes");
+    let stage = |policy: &str| format!("policy stage reward builtin:{policy} --activate --accept-warnings");
     swap(&stage("tor-flags"), "on; its memory starts empty");
     swap(&stage(r#"tor-flags --policy-config {"per_group":0}"#), "on; it takes over the memory");
     wait_until_paid(&site.api, "a");
     swap(&stage("reward-flat"), "does not take over the present memory");
-    swap("policy rollback reward --yes", "its memory is restored");
+    swap("policy rollback reward --accept-warnings", "its memory is restored");
     swap(&stage("reward-flat"), "decides the reward slot");
     let (_, text) = operate(&site, r#"policy stage reward builtin:ripe-atlas --policy-config {"post_secs":3600}"#);
     assert!(text.contains("rehearsed") && !text.contains("pay nobody"), "it waits for its pay day: {text}");

@@ -267,7 +267,7 @@ async fn a_change_without_an_answer_is_repeated_with_the_same_key() {
 
         assert_eq!(answer.unwrap(), json!({ "round": 7 }));
         assert_eq!(idempotency_key(&requests[0]), idempotency_key(&requests[1]));
-        assert_eq!(idempotency_key(&requests[0]).len(), 36);
+        assert_eq!(idempotency_key(&requests[0]).len(), 32);
     }
 }
 

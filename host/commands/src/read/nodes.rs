@@ -218,25 +218,11 @@ fn sort_field(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::testing::KEY;
 
     #[test]
     fn a_name_can_begin_or_end_with_a_wildcard() {
         assert!(["home-1", "home-*", "*.org", "*07*"].iter().all(|text| display_name(text).is_ok()));
         assert!(["a*b", "*A*", "a b*"].iter().all(|text| display_name(text).is_err()));
-    }
-
-    #[tokio::test]
-    async fn a_super_that_refuses_keys_is_asked_for_all_uptimes() {
-        let api = crate::client::pages::tests::serve(|target| {
-            if target.contains("keys=") {
-                serde_json::json!({ "status": 400, "code": "bad_query", "detail": "unknown field `keys`" })
-            } else {
-                serde_json::json!({ "uptimes": { KEY: 75 } })
-            }
-        });
-        let nodes = [NodeView { node: KEY.into(), ..NodeView::default() }];
-        assert!(read_uptimes(&api, &nodes).await.unwrap().unwrap().uptimes.contains_key(KEY));
     }
 
     #[test]

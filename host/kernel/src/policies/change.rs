@@ -94,7 +94,8 @@ mod tests {
             on(Activation),
             back(AutomaticRollback),
         ];
-        assert_eq!(changes(FeatureLevel::NEWEST), expected);
+        assert_eq!(changes(FeatureLevel(15)), expected);
+        assert_eq!(changes(FeatureLevel::NEWEST), expected[..5]);
         assert_eq!(changes(FeatureLevel::FOUR), [], "supers of earlier releases store the same rows");
     }
 

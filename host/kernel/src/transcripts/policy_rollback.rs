@@ -174,7 +174,8 @@ fn a_policy_that_pays_too_much_pays_nothing_and_can_be_undone() {
     let issued = twins.wrong.state.meta.issued;
     assert!(issued > before);
 
-    // The third fault brings the previous policy back, two rounds later.
+    twins.settle_until(from.0 + 2);
+    twins.wrong.operate("wrong", Operation::Rollback(Slot::Reward)).reply.unwrap();
     twins.settle_until(from.0 + 3);
     assert_eq!(twins.wrong.state.meta.issued, issued, "the wrong policy issued points");
     assert_eq!(

@@ -47,7 +47,7 @@ pub(super) async fn compare(network: &Network, options: &Options) -> Result<bool
 fn activate(node: &SuperProcess, (name, config): (&str, &str)) -> Result<()> {
     let mut command = node_command(None)?;
     command.current_dir(&node.dir).args(["policy", "stage", "signing"]).arg(format!("builtin:{name}"));
-    command.args(["--policy-config", config, "--activate", "--yes", "--config", "node.toml"]);
+    command.args(["--policy-config", config, "--activate", "--accept-warnings", "--config", "node.toml"]);
     let output = command.output()?;
     ensure!(output.status.success(), "cannot activate {name}: {}", String::from_utf8_lossy(&output.stderr));
 

@@ -37,10 +37,10 @@ const LINES: [&str; 29] = [
     "owner set --key ../f-1/node.key --owner-key owner.key",
     "payout close second --after first",
     "payout return first --reason test",
-    "policy activate work-share",
+    "policy activate reward-table",
     "policy apply policies.toml",
     "policy rollback reward",
-    "policy stage reward builtin:work-share --activate",
+    "policy stage reward builtin:reward-table --activate",
     "retire --key ../f-1/node.key",
     "sign unsigned.json --key owner.key",
     "submit signed.json",
@@ -102,10 +102,13 @@ fn write(site: &Site, name: &str, text: &str) {
     fs::write(site.folder.join(name), text).unwrap();
 }
 
-/// Makes a policy that pays nobody the previous one, so that each way back to it has a warning.
+/// Makes a policy with a fee for records the previous one, so that each way back to it has a warning.
 fn prepare_policies(site: &Site) {
-    for name in ["work-share", "reward-flat"] {
-        operate(site, &format!("policy stage reward builtin:{name} --activate --yes"));
+    for (name, config) in [("reward-table", "record_fee=5"), ("reward-flat", "{}")] {
+        operate(
+            site,
+            &format!("policy stage reward builtin:{name} --policy-config {config} --activate --accept-warnings"),
+        );
         until(&format!("{name} to be active"), || {
             (get(&site.api, "/v1/policies")["slots"]["reward"]["active"]["name"] == name).then_some(())
         });

@@ -121,5 +121,5 @@ fn start_rollback_again(tab: &mut Tab) {
 
 pub fn stage_reward(site: &Site, points: u64, option: &str) {
     let config = format!(r#"{{"points_per_round":{points}}}"#);
-    site.run_ok(&["policy", "stage", "reward", "--policy-config", &config, option, "--yes"]);
+    site.run_ok(&["policy", "stage", "reward", "--policy-config", &config, option, "--accept-warnings"]);
 }

@@ -343,7 +343,16 @@ pub fn list_mirrors(lab: &Lab) {
         .collect();
     let config = serde_json::json!({ "files": files }).to_string();
 
-    site.run_ok(&["policy", "stage", "check", "builtin:check-http", "--policy-config", &config, "--activate", "--yes"]);
+    site.run_ok(&[
+        "policy",
+        "stage",
+        "check",
+        "builtin:check-http",
+        "--policy-config",
+        &config,
+        "--activate",
+        "--accept-warnings",
+    ]);
     site.run_ok(&["cluster", "set", "checks.mode", "observe", "--yes"]);
     site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
     until("the pool", || get(&site.api, "/v1/pool")["entries"].get(5).cloned());

@@ -128,22 +128,14 @@ fn a_member_that_is_gone_does_not_keep_its_endpoint() {
 }
 
 #[test]
-fn an_only_check_stays_after_faults() {
-    let mut world = World::with_checks("enforce", "AB");
-    (0..6).for_each(|_| drop(world.check_round("tt")));
-    assert_eq!(world.state.slot(Slot::Check).row.target(), Some(policy("check")));
-    world.check_round("pp");
-    assert_eq!(world.pooled(), "AB");
-}
-
-#[test]
-fn a_check_that_keeps_failing_is_rolled_back() {
+fn a_check_that_keeps_failing_stays() {
     let mut world = World::with_checks("enforce", "AB");
     world.activate_check("check:2");
     world.check_round("pp");
     assert_eq!(world.state.slot(Slot::Check).row.active, Some(policy("check:2")));
-    (0..4).for_each(|_| drop(world.check_round("tt")));
-    assert_eq!(world.state.slot(Slot::Check).row.active, Some(policy("check")));
+    (0..6).for_each(|_| drop(world.check_round("tt")));
+    assert_eq!(world.state.slot(Slot::Check).row.target(), Some(policy("check:2")));
+    world.check_round("pp");
     assert_eq!(world.pooled(), "AB");
 }
 

@@ -317,7 +317,7 @@ fn a_pending_edit_ends_with_a_command_or_when_it_is_withdrawn() {
 
 #[test]
 fn an_edit_outlasts_an_automatic_return_that_cancels_its_activation() {
-    let mut group = Group::new(1);
+    let mut group = Group::with_files(FeatureLevel(15), 1);
     group.world.apply_quickly(Command::Join(group.world.join("A"))).reply.unwrap();
     group.settle(2, None);
     group.edit(0, 3);

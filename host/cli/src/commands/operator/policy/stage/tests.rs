@@ -1,4 +1,5 @@
-use api::view::{COMPONENT_KEY, PolicyView, RemovedView, ReplicaView};
+use api::kinds::ConcernKind;
+use api::view::{COMPONENT_KEY, PolicyConcern, PolicyVerdict, PolicyView, RemovedView, ReplicaView};
 
 use super::*;
 use crate::commands::operator::policy::approve::tests::approvals;
@@ -55,9 +56,11 @@ fn staging_shows_which_candidate_was_removed() {
 }
 
 #[test]
-fn staging_shows_the_warnings_of_the_rehearsal() {
-    let answer = StagedView { slot: "ban".into(), warnings: vec!["it fails".into()], ..StagedView::default() };
-    assert!(staged_text(&answer).contains("\nwarning: it fails\n"));
+fn staging_tells_concerns_from_warnings() {
+    let concerns =
+        vec![PolicyConcern::new(ConcernKind::Faults, "it fails"), PolicyConcern::new(ConcernKind::Other, "a fee")];
+    let answer = StagedView { slot: "ban".into(), verdict: PolicyVerdict { concerns }, ..StagedView::default() };
+    assert!(staged_text(&answer).contains("\nconcern: it fails\nwarning: a fee\n"));
 }
 
 #[test]
