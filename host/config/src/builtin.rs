@@ -140,6 +140,7 @@ const EARLIER_VERSIONS: &[(&str, &str)] = &[
     ("ripe-atlas", "sha256:936c1ada7178d224565978bbfcffba93bdc353666f85cf12268540d43a6c6064"),
     ("rpc-ban", "sha256:e6637dcfdc001e1f52833d9a02ba3d87bc471ffd6469f8decb6ec9fb9dcbc17f"),
     ("rpc-ban", "sha256:9f8d08ed2c188fbd8a54d73aabf317967c586e023860048c1f60d4b970ced734"),
+    ("rpc-lag", "sha256:2ac37f30f093249e69603004751c1a3ba64d1e77e503ae67ee3aa0b4cf8d0117"),
     ("rpc-lag", "sha256:42089ff9fa1467b3e8ef9714052db0bb98dd7592271fcc9579022648c7de292b"),
     ("rpc-lag", "sha256:f28e7ce77cbd78bbf3baefd13d84ead842521b3ad7077b6501f5a6ecf41a6edd"),
     ("sign-basic", "sha256:21c8e50020294b62ad9bd611d8a011258f0258d51454141a1eb8082e72728ef9"),

@@ -32,6 +32,7 @@ use crate::base::limits::NOTICE_ROUNDS;
 use crate::legacy::one_saved_memory::OnlySavedRow;
 use crate::policies::change::PolicyChangeKind;
 use crate::policies::interface::{Description, Slot};
+use crate::settlement::deductions::LargeDeductions;
 use crate::{
     AuthMethod, ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Effects, Feature, LogIndex, NodeId,
     PolicyEventKind, PolicyStep, Rejection, Reply, RoundId, RowWrite, Seat, State,
@@ -202,6 +203,10 @@ pub struct SlotRow {
     /// none, and below feature level 16.
     #[n(23)]
     pub rolled_back: Option<Vec<Digest>>,
+    /// Of each reward policy that had any since an operator last accepted them, oldest first. `None` if there are none, and
+    /// below feature level 16.
+    #[n(24)]
+    pub large_deductions: Option<Vec<LargeDeductions>>,
 }
 
 /// The leaders during a series of consecutive faults of the time limit.

@@ -146,6 +146,8 @@ fn a_setting_that_differs_stops_the_file_until_its_command_has_run() {
     let file = format!("{limit}{}", REWARD.replace("12", "5000"));
     let command = "cluster set guardrails.points_member 5000";
     assert_result(apply(&site, &file, &["--yes"]), 1, &[&format!("`pingward {command}`"), "points: "]);
+    let refused = format!("{limit}[policy.reward]\nconfig = {{ unknown = 1 }}\n");
+    assert_result(apply(&site, &refused, &["--yes"]), 1, &["not_admitted", command]);
     let only_the_limit = format!("{limit}{}", REWARD.replace("12", "10"));
     assert_result(apply(&site, &only_the_limit, &["--yes"]), 1, &["reward   unchanged", command]);
     assert_result(apply(&site, &only_the_limit, &["--check"]), 1, &["in: guardrails.points_member"]);
@@ -167,6 +169,30 @@ fn a_preview_gives_past_rounds_the_limits_that_will_apply() {
     site.run_ok(&["cluster", "set", "guardrails.points_member", "5000", "--yes"]);
     let (code, text) = apply(&site, &file, &["--dry-run"]);
     assert!(code == 0 && text.contains(" past round") && !text.contains("fail"), "{text}");
+}
+
+#[test]
+fn a_fault_in_a_past_round_is_a_concern_although_its_cause_is_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let _followers = start_followers(&site, folder.path(), 1);
+    for label in ["tier=gold", "tier=plain"] {
+        site.run_ok(&["nodes", "set", "f-1", "--label", label]);
+        wait_for_rounds(&site.api, 2);
+        wait_until_paid_again(&site.api, "f-1");
+    }
+
+    let rules = "[{ labels = { tier = 'gold' }, points = 5000 }, { points = 10 }]";
+    let file = format!("[policy.reward]\ncomponent = 'builtin:reward-table'\nconfig = {{ rules = {rules} }}\n");
+    assert_result(
+        apply(&site, &file, &["--yes"]),
+        1,
+        &[
+            "concern: reward: the policy would have failed in round",
+            "5000 points",
+            "note: reward: the policy asks for `tier=gold`, but no node",
+        ],
+    );
 }
 
 #[test]
@@ -268,6 +294,8 @@ fn a_new_build_of_the_same_sources_does_not_undo_a_rollback() {
     write_build(&site, "first", "b");
     assert_result(apply(&site, &format!("{REWARD}{file}"), &["--yes"]), 1, &["has rolled this policy back"]);
     assert_eq!(steps(&site), before);
+    let stage = ["policy", "stage", "ban", "rule.wasm", "--policy-config", "ban = 40", "--activate", "--yes"];
+    assert_eq!(run_with_leader(&site.folder, &stage).status.code(), Some(1));
 
     write_build(&site, "corrected", "c");
     assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);

@@ -44,7 +44,9 @@ fn a_super_blames_nobody_without_its_secret_and_never_reveals_it() {
     fs::write(site.folder.join("list.csv"), format!("id,url\nrpc,{}\n", serve())).unwrap();
     site.run_ok(&["nodes", "sync", "list.csv", "--yes"]);
     let stage = ["policy", "stage", "check", "builtin:check-http", "--policy-config"];
-    let printed = site.run_ok(&[&stage[..], &[CONFIG, "--activate", "--yes"]].concat());
+    wait_for_rounds(&site.api, 2);
+    assert_eq!(run_err(&site.folder, &[&stage[..], &[CONFIG, "--activate", "--yes"]].concat()).0, 1);
+    let printed = site.run_ok(&[&stage[..], &[CONFIG, "--activate", "--accept-warnings"]].concat());
     assert!(printed.split_once("decides the check slot").unwrap().0.contains("has no secret"), "{printed}");
 
     let has_alert = || get(&site.api, "/v1/status").to_string().contains("checks.secret_file");

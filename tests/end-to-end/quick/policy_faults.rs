@@ -47,6 +47,7 @@ fn an_only_reward_policy_stays_after_faults_and_the_hint_leads_to_the_missing_pa
     assert_eq!((&reward()["active"]["digest"], earned()), (&digest, 0));
     assert_eq!(reward()["staged"], Value::Array(Vec::new()), "no super stages a policy on its own");
     assert_contains(&site.run_ok(&["policy", "list"]), &outcome);
+    assert_contains(&site.run_ok(&["policy", "apply", "node.toml", "--check"]), &outcome);
     let explained = || Some(site.run_ok(&["explain", "home", "--evidence"]));
     until("explain to name the fault", || explained().filter(|text| text.contains("It failed (points)")));
 
@@ -97,7 +98,7 @@ fn a_failing_policy_stays_although_there_is_a_previous_one_and_the_hint_leads_ba
         &[back, r#"{"points_per_round":10}"#, &format!("from {first} on")],
     );
 
-    site.run_ok(&["policy", "rollback", "reward", "--yes"]);
+    assert_contains(&site.run_ok(&["policy", "rollback", "reward", "--yes"]), &[&format!("rounds from {first} to ")]);
     until("the previous policy", || (reward()["active"]["digest"] == good).then_some(()));
 }
 

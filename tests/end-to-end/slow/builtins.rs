@@ -28,9 +28,7 @@ fn every_builtin_is_admitted_with_the_defaults_under_its_own_name() {
 fn every_released_builtin_is_known_by_its_digest() {
     let releases = std::fs::read_to_string(repository_file("host/docs/reference/releases.md")).unwrap();
     for commit in releases.split(", commit ").skip(1).filter_map(|rest| rest.split(' ').next()) {
-        let Some(files) =
-            git(&["ls-tree", "-r", "--name-only", commit, "plugins/prebuilt", "host/config/assets/policies"])
-        else {
+        let Some(files) = git(&["ls-tree", "-r", "--name-only", commit, "plugins/prebuilt"]) else {
             test_support::skip("the builtins of old releases were not compared; run: git fetch --unshallow");
             return;
         };
@@ -38,9 +36,8 @@ fn every_released_builtin_is_known_by_its_digest() {
         let mut compared = 0;
         for file in String::from_utf8(files).unwrap().lines() {
             let name = file.rsplit('/').next().unwrap().trim_end_matches(".wasm");
-            let component = git(&["show", &format!("{commit}:{file}")]).unwrap();
-            // Some of the files are links to the other folder.
-            if config::builtin::find(name).is_some() && component.starts_with(b"\0asm") {
+            if config::builtin::find(name).is_some() {
+                let component = git(&["show", &format!("{commit}:{file}")]).unwrap();
                 assert!(config::builtin::is_any_version(name, &Digest::of(&component)), "{name} of {commit}");
                 compared += 1;
             }

@@ -47,7 +47,7 @@ fn harmful(kind: ConcernKind) -> Option<Harmful> {
         RolledBack => {
             (policy("reward", "builtin:reward-flat", "{ points_per_round = 77 }"), "has rolled this policy back")
         }
-        NoResult => (policy("reward", "builtin:work-share", "{ points = 7 }"), "no node could be paid"),
+        NoResult => (policy("reward", "builtin:work-share", "{ points = 7 }"), "like any other policy"),
         // Only the data of an earlier release has this one, and only the file of `apply` that one.
         ReplacedAfterFaults | SettingDiffers => return None,
         // These are warnings.

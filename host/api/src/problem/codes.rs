@@ -359,7 +359,7 @@ codes! {
         "no policy with this digest is staged or in use",
         ListPolicies, " shows the policies; stage this one again if it was removed";
     NothingToRollBack "nothing_to_roll_back" 409 "the slot has no previous policy",
-        "no other policy was active before, or the previous policy failed and was removed",
+        "there is no policy to which a rollback could return",
         "activate a staged policy instead";
     PolicyNotReady "policy_not_ready" 409 "the policy is not ready",
         "a majority of the supers must first compile and test it; in the slot `signing`, also a quorum of validators",

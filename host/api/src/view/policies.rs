@@ -194,9 +194,6 @@ pub struct PolicyView {
     pub state: Typed<PolicyState>,
     /// Whether its component is built into this release.
     pub builtin: bool,
-    /// Whether an operator has rolled it back or cancelled its activation, and nobody has activated it since.
-    #[serde(default)]
-    pub rolled_back: bool,
     /// Whether each super has compiled and self-tested the policy.
     pub replicas: Vec<ReplicaView>,
     /// The same for validators; only in the signing slot, where a quorum must be ready before activation.
@@ -394,7 +391,6 @@ impl PolicyView {
             transport: row.description.transport.map(Into::into),
             state: place.into(),
             builtin: builtin::is_builtin(&row.description.name, &row.component),
-            rolled_back: slot.was_rolled_back(*digest),
             replicas: replicas(row, state),
             validators: validators(row, state),
             approvals: ApprovalsView::of(digest, state),

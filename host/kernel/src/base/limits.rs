@@ -237,6 +237,8 @@ pub const DEADLINE_FAULTS: u32 = 3;
 pub const DEADLINE_FAULTS_ALONE: u32 = 10;
 /// The latest rolled-back policies that a slot remembers.
 pub const ROLLED_BACK_POLICIES: usize = 32;
+/// The latest policies whose large deductions are reported.
+pub const DEDUCTING_POLICIES: usize = 16;
 /// Longest time until a refused follower retries.
 pub const REFUSED_WAIT_MS: u64 = 10 * 60 * 1_000;
 /// Rounds after which a follower rejected for capacity retries. Only a settlement frees capacity, and not every one

@@ -71,13 +71,7 @@ impl SlotRow {
 impl State {
     /// Remembers the policy that a rollback has ended or cancelled, so that a file does not bring it back unnoticed.
     pub(crate) fn note_rolled_back(&mut self, slot: Slot, policy: Option<Digest>, effects: &mut Effects) {
-        // The target of the next rollback stays acceptable, even if its own activation was cancelled.
-        let Some(policy) = policy.filter(|policy| self.slot(slot).row.rollback_target() != Some(*policy)) else {
-            return;
-        };
-        if !self.has(Feature::GuardedPolicies) {
-            return;
-        }
+        let Some(policy) = policy.filter(|_| self.has(Feature::GuardedPolicies)) else { return };
 
         let row = &mut self.slot_mut(slot).row;
         row.forget_rollback_of(policy);
@@ -135,6 +129,7 @@ impl State {
                 let handover = self.handover(slot, previous, Switch::Rollback);
                 let is_restored = handover.is_some_and(|it| it.source() == IncomingMemory::Restored);
                 let memory_empty = if is_restored { 0 } else { self.memory_empty(slot, previous, Switch::Rollback) };
+                self.slot_mut(slot).row.forget_rollback_of(previous);
                 self.schedule(slot, ScheduledActivation::activation(round, previous), Some(by), effects);
                 Reply::From { round, memory_empty, strikes_reset }
             }

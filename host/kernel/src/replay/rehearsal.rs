@@ -8,7 +8,7 @@ use core::fmt;
 
 use crate::base::format::pluralize;
 use crate::policies::calls::{DecisionInputs, Inputs};
-use crate::policies::interface::{Fault, Policy, Reward, Slot, Tariff, presence};
+use crate::policies::interface::{Fault, Judgement, Policy, Reward, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};
 
@@ -17,6 +17,8 @@ use crate::{Digest, NodeId, Standing, State};
 pub const PAY_DAY_MS: u64 = 21_000 * 86_400_000;
 /// The number of that round, a multiple of the usual periods in rounds.
 pub const PAY_DAY_ROUND: u64 = 45_360_000;
+/// More strikes than a usual limit, with room to count further.
+const MANY_STRIKES: u16 = 60_000;
 
 /// The inputs that a policy would get if it were activated, and the last round were repeated.
 #[derive(Clone, Debug)]
@@ -34,6 +36,11 @@ pub enum Concern {
     },
     ExcludesMost {
         excluded: usize,
+        members: usize,
+    },
+    /// It strikes most members although they are up, and excludes them after enough strikes.
+    StrikesMost {
+        struck: usize,
         members: usize,
     },
     Fails(Fault),
@@ -87,10 +94,41 @@ impl Rehearsal {
 
     fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
         let members = &self.inputs.members;
-        let excluded = count_excluded(&self.inputs.judge(policy).result?.standing);
+        let judgement = self.inputs.judge(policy).result?;
+        let excluded = count_excluded(&judgement.standing);
         let excluded_before = count_excluded(&members.standing);
-        let is_alarming = excluded * 2 > members.len() && excluded > excluded_before;
-        Ok(if is_alarming { Some(Concern::ExcludesMost { excluded, members: members.len() }) } else { None })
+        if excluded * 2 > members.len() && excluded > excluded_before {
+            return Ok(Some(Concern::ExcludesMost { excluded, members: members.len() }));
+        }
+        Ok(self.after_many_strikes(policy, &judgement))
+    }
+
+    /// A policy with a limit of strikes excludes nobody in its first round. So each member that it has struck although the
+    /// member is up gets many strikes, as if the round had been repeated, and is judged again.
+    fn after_many_strikes(&self, policy: &dyn Policy, first: &Judgement) -> Option<Concern> {
+        // A memory may already have this round, and then makes a repeated one look like a node that is stuck.
+        if !self.inputs.memory.is_empty() {
+            return None;
+        }
+
+        let mut later = self.inputs.clone();
+        let members = &mut later.members;
+        let mut struck = Vec::new();
+        for (at, (strikes, decided)) in members.strikes.iter_mut().zip(&first.strikes).enumerate() {
+            if members.presence.get(at) == Some(&presence::UP) && *decided > *strikes {
+                *strikes = MANY_STRIKES;
+                struck.push(at);
+            }
+        }
+        let members = members.len();
+        if struck.len() * 2 <= members {
+            return None;
+        }
+
+        // No member may ever get this many strikes, so a fault is no evidence.
+        let standings = later.judge(policy).result.ok()?.standing;
+        let struck = struck.iter().filter(|at| standings.get(**at).copied().is_some_and(is_excluded)).count();
+        if struck * 2 > members { Some(Concern::StrikesMost { struck, members }) } else { None }
     }
 
     fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
@@ -159,6 +197,12 @@ impl fmt::Display for Concern {
                  how it treats nodes that are new to it; a dry run shows whom it would exclude",
                 pluralize(members, "node", "nodes")
             ),
+            Self::StrikesMost { struck, members } => write!(
+                f,
+                "give a strike to {struck} of {} although they were up, and suspend or ban them if that goes on. Check \
+                 its conditions; a dry run shows whom it would exclude",
+                pluralize(members, "node", "nodes")
+            ),
             Self::Fails(fault) => write!(f, "fail: {fault}. Correct the policy or its config before you activate it"),
         }
     }
@@ -167,7 +211,7 @@ impl fmt::Display for Concern {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policies::interface::{Call, Description, Evaluation, Judgement};
+    use crate::policies::interface::{Call, Description, Evaluation};
     use crate::round::cause;
     use crate::testing::NativePolicy;
     use crate::transcripts::world::{SimulatedRound, World, node, policy};
@@ -205,6 +249,36 @@ mod tests {
             let is_midnight = call.round.now_ms.is_multiple_of(86_400_000);
             if is_midnight { self.0.reward(call) } else { NativePolicy::parse("flat:0").reward(call) }
         }
+    }
+
+    /// Takes each answer for a miss, and each miss for an answer.
+    struct Inverted(NativePolicy);
+
+    impl Policy for Inverted {
+        fn description(&self) -> &Description {
+            self.0.description()
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            let mut members = call.members.clone();
+            for seen in &mut members.presence {
+                *seen = if *seen == presence::UP { presence::DOWN } else { presence::UP };
+            }
+            self.0.judge(&Call { members: &members, ..*call })
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            self.0.reward(call)
+        }
+    }
+
+    #[test]
+    fn strikes_for_most_members_are_a_concern_only_if_these_are_up() {
+        let inverted = |down| rehearsal("row:40", down, 0).run(&Inverted(NativePolicy::parse("row:40")));
+        assert_eq!(inverted(&["A"]), Some(Concern::StrikesMost { struck: 3, members: 4 }));
+        assert_eq!(inverted(&["A", "B"]), None);
+        assert_eq!(concern("row:40", &["A", "B", "C"], 0), None);
+        assert_eq!(concern("score", &[], 0), None, "its strikes are a score, and exclude nobody");
     }
 
     #[test]

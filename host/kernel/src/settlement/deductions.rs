@@ -4,10 +4,11 @@
 
 use minicbor::{Decode, Encode};
 
+use crate::base::limits::DEDUCTING_POLICIES;
 use crate::operator::operate::Decision;
 use crate::policies::interface::Slot;
 use crate::settlement::guardrails;
-use crate::{ChangeSubject, Digest, Effects, Feature, Points, RoundId, RoundRecord, State};
+use crate::{ChangeSubject, Digest, Effects, Feature, Points, RoundId, RoundRecord, RowWrite, State};
 
 /// The rounds in which one policy took more points than it paid, from more members than the guardrails would let it ban.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -27,12 +28,12 @@ pub struct LargeDeductions {
 }
 
 impl State {
-    /// The large deductions of the latest policy that had any, until an operator accepts them.
-    pub fn large_deductions(&self) -> Option<LargeDeductions> {
-        self.meta.policy_usage?.large_deductions
+    /// The large deductions that no operator has accepted yet, for each policy.
+    pub fn large_deductions(&self) -> &[LargeDeductions] {
+        self.slot(Slot::Reward).row.large_deductions.as_deref().unwrap_or_default()
     }
 
-    pub(super) fn note_deductions(&mut self, record: &RoundRecord) {
+    pub(super) fn note_deductions(&mut self, record: &RoundRecord, effects: &mut Effects) {
         let Some(policy) = self.slot(Slot::Reward).row.active.filter(|_| self.has(Feature::GuardedPolicies)) else {
             return;
         };
@@ -47,22 +48,29 @@ impl State {
             return;
         }
 
-        let earlier = self.large_deductions().filter(|earlier| earlier.policy == policy);
-        self.meta.policy_usage.get_or_insert_default().large_deductions = Some(LargeDeductions {
-            policy,
-            first_round: earlier.map_or(record.round, |earlier| earlier.first_round),
-            last_round: record.round,
-            points: earlier.map_or(taken, |earlier| earlier.points.plus(taken)),
-            members: earlier.map_or(members, |earlier| earlier.members.max(members)),
-        });
+        let row = &mut self.slot_mut(Slot::Reward).row;
+        let all = row.large_deductions.get_or_insert_default();
+        let round = record.round;
+        match all.iter_mut().find(|earlier| earlier.policy == policy) {
+            Some(earlier) => {
+                earlier.last_round = round;
+                earlier.points = earlier.points.plus(taken);
+                earlier.members = earlier.members.max(members);
+            }
+            None => all.push(LargeDeductions { policy, first_round: round, last_round: round, points: taken, members }),
+        }
+        all.drain(..all.len().saturating_sub(DEDUCTING_POLICIES));
+        effects.writes.push(RowWrite::Slot(Slot::Reward, Box::new(row.clone())));
     }
 
-    /// Ends the report of large deductions. Returns whether there was one.
+    /// Ends the reports of large deductions. Returns whether there were any.
     pub(super) fn accept_deductions(&mut self, decision: Decision<'_>, effects: &mut Effects) -> bool {
-        let Some(accepted) = self.meta.policy_usage.as_mut().and_then(|usage| usage.large_deductions.take()) else {
-            return false;
-        };
-        decision.log_change(ChangeSubject::Deductions, String::new(), accepted.points.to_string(), effects);
+        let row = &mut self.slot_mut(Slot::Reward).row;
+        let Some(accepted) = row.large_deductions.take() else { return false };
+        effects.writes.push(RowWrite::Slot(Slot::Reward, Box::new(row.clone())));
+
+        let points = accepted.iter().fold(Points::ZERO, |sum, report| sum.plus(report.points));
+        decision.log_change(ChangeSubject::Deductions, String::new(), points.to_string(), effects);
         true
     }
 }

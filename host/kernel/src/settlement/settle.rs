@@ -251,7 +251,7 @@ impl State {
         self.store_policy_usage(settle);
         self.note_fuel(record);
         self.note_pay(record);
-        self.note_deductions(record);
+        self.note_deductions(record, effects);
         for part in record.slots.iter().filter(|part| part.called) {
             self.count_fault(part.slot, settle.round, part.fault.as_ref(), effects);
             if part.fault.is_none() && record.counts != (0, 0, 0) {

@@ -89,6 +89,7 @@ fn the_encoding_of_rows_does_not_change() {
         has_decided: None,
         previous_has_decided: None,
         rolled_back: None,
+        large_deductions: None,
     };
 
     let moved = Move {

@@ -458,7 +458,7 @@ impl Health {
             failing_policies: decisions::failing_policies(state, faulty_rounds),
             high_fuel: decisions::high_fuel(state),
             stopped_pay: decisions::stopped_pay(state),
-            large_deductions: state.large_deductions(),
+            large_deductions: state.large_deductions().to_vec(),
             forgeries: ForgeryStatus::of_all(state),
             expiring_tokens: state.operators().filter_map(|operator| expiry::token(operator, now_ms)).collect(),
             ..Self::default()

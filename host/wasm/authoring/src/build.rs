@@ -98,7 +98,7 @@ pub struct BuiltComponent {
     /// SHA-256 of its bytes.
     pub digest: Digest,
     /// Whether the same sources and tools always give these bytes. Otherwise only the
-    /// [revision](crate::revision_of) tells whether two builds have the same sources.
+    /// [revision](policy::revision_of) tells whether two builds have the same sources.
     pub is_reproducible: bool,
     /// The packages in Rust that lie outside the project's workspace. Cargo hashes their absolute paths, so a clone in
     /// another folder builds another digest.

@@ -20,6 +20,6 @@ pub use build::{BuildError, BuildOptions, BuiltComponent, Language, TARGET, buil
 pub use cases::{Case, CaseError, CaseResult, CaseWriter, Expected, MAX_CALL_MEMBERS, cases, unhex};
 pub use measure::{Measurement, measure, measure_check, measure_review};
 pub use minimize::{FailedCall, MinimalFailure};
-pub use pack::{Label, PackError, compiler_of, pack, revision_of};
+pub use pack::{Label, PackError, compiler_of, pack};
 pub use project::{ProjectError, project};
 pub use sources::newer_source;

@@ -70,12 +70,6 @@ pub(crate) fn label_component(component: &[u8], label: &Label, revision: Option<
     Ok(labelled)
 }
 
-/// The digest of the sources from which a component in JavaScript or Python was built. Anybody can copy this label, so
-/// it proves nothing. `None` if the component has none, as after a reproducible build.
-pub fn revision_of(component: &[u8]) -> Option<&str> {
-    policy::annotation(component, "revision")
-}
-
 /// Name and version of the compiler, as it recorded them in the component's first core module. The text comes from the
 /// file and proves nothing. `None` if that module names no compiler, as in components with an interpreter.
 pub fn compiler_of(component: &[u8]) -> Option<String> {

@@ -4,8 +4,14 @@
 use wasmparser::{ComponentName, CustomSectionReader, KnownCustom, Parser, Payload};
 
 /// The last annotation with this name; `None` if there is none, or if it is not UTF-8.
-pub fn annotation<'a>(component: &'a [u8], name: &str) -> Option<&'a str> {
+pub(crate) fn annotation<'a>(component: &'a [u8], name: &str) -> Option<&'a str> {
     str::from_utf8(last_section(component, name)?.data()).ok()
+}
+
+/// The digest of the sources from which a component in JavaScript or Python was built. Anybody can copy this label, so
+/// it proves nothing. `None` if the component has none, as after a reproducible build.
+pub fn revision_of(component: &[u8]) -> Option<&str> {
+    annotation(component, "revision")
 }
 
 /// The name of the component, which is in the section with the names of its parts.

@@ -44,7 +44,7 @@ mod convert;
 pub use admit::rehearsal::{REHEARSAL_TIME, RehearsalFault, RehearsalResult, SyntheticRehearsal};
 pub use admit::self_test::round_calls;
 pub use admit::{Admitted, CHECKS, WIT_VERSIONS, admit, admit_for_cluster, check_description};
-pub use annotations::annotation;
+pub use annotations::revision_of;
 pub use cache::{CACHE_BYTES, CACHE_FILES, Cache};
 pub use compile::child::compile_for_parent;
 pub use compile::{ARTEFACT_BYTES, Child, CompileLimits, Compiler, UserCompiler, compiles_quickly};

@@ -156,7 +156,7 @@ impl FailureView {
                 Compensate,
                 "; ",
                 ListRounds,
-                " lists them"
+                " shows what each round has paid"
             ],
             None => Hint::default(),
         }

@@ -9,7 +9,7 @@ use commands::failure::Failure;
 use commands::files::read_text;
 use commands::options::output::{Format, OutputOptions};
 use commands::options::values::slot;
-use commands::text::{pluralize, print};
+use commands::text::{note, pluralize, print};
 use kernel::Settings;
 use kernel::policies::interface::Slot;
 use policy::Engine;
@@ -69,17 +69,20 @@ impl Test {
         let runner =
             CaseRunner { engine: &engine, slot, bytes: &bytes, source: &self.file, config, output: self.output };
         let is_table = self.output.output == Format::Table;
-        let rehearsed = cases.iter().find(|case| Slot::OF_ROUNDS.contains(&slot) && case.suits_rehearsal()).cloned();
+        let rehearsed = cases.iter().find(|case| case.suits_rehearsal()).cloned();
         let report = runner.run(file, cases, |_| is_table)?;
+        if Slot::OF_ROUNDS.contains(&slot) && report.failed() == 0 {
+            match rehearsed {
+                Some(case) => runner.rehearse(&report.file, case)?,
+                None => note("note: the policy was not rehearsed, because every case expects a fault"),
+            }
+        }
 
         if !is_table {
             let rows: Vec<_> = report.results.iter().map(result_json).collect();
             print(&format!("{:#}\n", json!({ "slot": slot.name(), "failed": report.failed(), "cases": rows })))?;
         }
         report.require_passed()?;
-        if let Some(case) = rehearsed {
-            runner.rehearse(&report.file, case)?;
-        }
         if is_table {
             print(&format!("{}, all as expected\n", pluralize(&report.total(), "case", "cases")))?;
         }

@@ -44,7 +44,7 @@ const AGAIN_ADVICE: &str =
 /// add lines to a file and repeat the command. A line with other points than were paid is refused.
 ///
 /// With --policy instead of a file, the command gives back the points that this reward policy has taken. It leaves out
-/// what was given back before, so you can repeat it.
+/// what was given back before, and exits with 1 if nothing is left.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward compensate lost.csv --dry-run
@@ -65,8 +65,8 @@ pub struct Compensate {
     /// The file: TOML if its name ends in .toml, otherwise CSV
     #[arg(value_name = "FILE|-", required_unless_present = "policy")]
     file: Option<PathBuf>,
-    /// Give back the deductions of this reward policy: its digest, at least 8 digits of it, or a name, which means the one staged last
-    #[arg(long, value_name = "DIGEST", conflicts_with_all = ["file", "again"])]
+    /// Give back the deductions of this reward policy: its digest, or at least 8 digits of it
+    #[arg(long, value_name = "DIGEST", value_parser = deductions::digest_or_digits, conflicts_with_all = ["file", "again"])]
     policy: Option<String>,
     /// Only the deductions from this round or time on, or those of the last minutes, hours or days, such as 2h
     #[arg(long = "from", value_name = "ROUND|DURATION|TIME", value_parser = start, conflicts_with = "file")]

@@ -255,7 +255,8 @@ impl AcceptPolicy {
 
         let message = match self.slot {
             Slot::Reward => {
-                "accepted: no alert reports the deductions so far, or a pause that lasts until the next pay".into()
+                "accepted: the alert `large_deductions` has ended, and `pay_stopped` is silent until the next pay"
+                    .into()
             }
             slot if was_held => {
                 let names =
@@ -325,10 +326,12 @@ impl Rollback {
                 .as_ref()
                 .is_none_or(|next| !next.cancellable && next.digest.as_ref() != Some(&previous.digest))
         {
-            confirm_stored(&api, self.slot, &previous.digest, self.accept).await?;
+            let confirmed = confirm_stored(&api, self.slot, &previous.digest, self.accept).await;
+            confirmed.map_err(|failure| failure.at(format!("the previous policy, {}", short(&previous.digest))))?;
         }
 
-        let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
+        let message =
+            |answer: &EffectiveFrom| rollback_text(self.slot, before, answer) + &faults_text(self.slot, before);
         let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
             Some(previous) if failure.has_code(Code::NotApproved) => {
@@ -338,6 +341,13 @@ impl Rollback {
             Some(_) | None => failure,
         })
     }
+}
+
+/// A rollback clears the report of faults, which the operator still needs for a compensation.
+fn faults_text(slot: Slot, before: &SlotView) -> String {
+    let last = before.failures.last().filter(|failure| failure.faulty_rounds.is_some());
+    last.map(|failure| format!("\nnote: {}{}", field(&failure.summary(slot)), failure.compensation_hint(slot)))
+        .unwrap_or_default()
 }
 
 /// Describes the effect of a rollback. `before` is the slot before the request.

@@ -410,7 +410,7 @@ features! {
     IncarnationEnds = 15,
 
     // Release 0.17.0
-    /// Only an operator rolls a policy back. The state has the rolled-back policies, the rounds of faults, the deductions, and the calls that needed most of their fuel.
+    /// Only an operator rolls a policy back. The state remembers rollbacks, series of faults, deductions and high fuel.
     GuardedPolicies = 16,
 }
 

@@ -18,7 +18,6 @@ use crate::records::order::Counters;
 use crate::records::tenure::Tenure;
 use crate::round::SeatRow;
 use crate::round::shortening::Shortening;
-use crate::settlement::deductions::LargeDeductions;
 use crate::settlement::pay_flow::PayFlow;
 use crate::signed_requests::forgery::Forgery;
 use crate::supers::permits::Permit;
@@ -250,7 +249,4 @@ pub struct PolicyUsage {
     /// The same for the ban policy.
     #[n(8)]
     pub high_ban_fuel: Option<FuelUse>,
-    /// `None` once an operator has accepted them, and below feature level 16.
-    #[n(9)]
-    pub large_deductions: Option<LargeDeductions>,
 }

@@ -234,14 +234,11 @@ impl State {
         Some(self.handover_to(slot, policy, self.policies.get(&policy)?.schema(), switch))
     }
 
-    /// Whether a reward policy would begin with a memory that lacks rounds which another policy has paid. That memory may
-    /// show credit as unpaid which was paid since.
+    /// Whether a reward policy would begin with a memory that lacks the rounds of another policy. That memory may show
+    /// credit as unpaid which the other policy has paid.
     pub fn may_pay_credit_again(&self, policy: Digest, schema: &MemorySchema) -> bool {
         let row = &self.slot(Slot::Reward).row;
         let was_previous = self.schema_of(row.previous).is_some_and(|previous| previous.is_same(schema));
-        // A policy that has not run yet may pay before the switch, so only one that fails is known to pay nothing.
-        let has_only_failed = row.has_decided.is_none() && row.faults_in_a_row.is_some();
-        let has_missed_pay = !was_previous || !has_only_failed;
 
         // A rollback can choose another memory than an activation.
         let rollback = (row.rollback_target() == Some(policy)).then_some(Switch::Rollback);
@@ -253,7 +250,8 @@ impl State {
                 // A memory that is all zeros is not saved.
                 IncomingMemory::Empty => was_previous,
             };
-            has_run_before && !handover.is_current(has_missed_pay)
+            // Even a policy that has only failed so far may pay before the switch.
+            has_run_before && !handover.is_current(true)
         })
     }
 

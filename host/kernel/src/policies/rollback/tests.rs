@@ -57,14 +57,17 @@ fn a_policy_counts_as_rolled_back_until_it_is_activated_again() {
 }
 
 #[test]
-fn a_cancelled_activation_counts_as_rolled_back_unless_the_next_rollback_needs_its_policy() {
+fn a_cancelled_activation_counts_as_rolled_back_until_a_rollback_returns_to_its_policy() {
     let mut world = cluster("flat");
     activate(&mut world, "all:1");
-    for (name, counts) in [("all:2", true), ("flat", false)] {
+    for name in ["all:2", "flat"] {
         schedule(&mut world, name);
         roll_back(&mut world);
-        assert_eq!(was_rolled_back(&world, name), counts, "{name}");
+        assert!(was_rolled_back(&world, name), "{name}");
     }
+
+    roll_back(&mut world);
+    assert!(was_rolled_back(&world, "all:1") && !was_rolled_back(&world, "flat"));
 }
 
 #[test]
@@ -84,7 +87,7 @@ fn a_returning_policy_may_pay_again_unless_its_memory_has_every_paid_round() {
         assert_eq!(may_pay_again(&world, first), may_pay, "{second} is about to pay");
 
         settle(&mut world, 3, Some(FaultKind::Trap));
-        assert!(!may_pay_again(&world, first), "{second} has only failed");
+        assert_eq!(may_pay_again(&world, first), may_pay, "{second} has only failed, but may recover");
 
         settle(&mut world, 1, None);
         settle(&mut world, 3, Some(FaultKind::Trap));
@@ -101,17 +104,4 @@ fn a_policy_from_before_the_previous_one_may_pay_again_and_a_new_one_may_not() {
     settle(&mut world, 1, Some(FaultKind::Trap));
     world.stage("count", true);
     assert!(may_pay_again(&world, "credit:99") && !may_pay_again(&world, "count"));
-}
-
-#[test]
-fn rounds_that_only_the_files_of_a_restore_have_count_as_paid() {
-    let mut world = cluster("credit:99");
-    activate(&mut world, "credit-copy:1");
-    let mut files = world.clone();
-    settle(&mut files, 2, None);
-
-    world.restore_backup(100, Some(&files));
-    world.start_restored();
-    settle(&mut world, 1, Some(FaultKind::Trap));
-    assert!(may_pay_again(&world, "credit:99"));
 }

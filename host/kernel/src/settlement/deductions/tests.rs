@@ -1,6 +1,6 @@
 use super::*;
 use crate::transcripts::world::{SimulatedRound, World, policy};
-use crate::{Answer, Command, FeatureLevel, Operation, RowWrite, Settings};
+use crate::{Answer, Command, FeatureLevel, Operation, Settings};
 
 /// A cluster whose members have 100 points each.
 pub(crate) fn cluster(level: FeatureLevel, members: u8) -> World {
@@ -32,7 +32,7 @@ fn deductions_are_large_if_they_exceed_the_pay_and_hit_more_members_than_the_gua
     {
         let mut world = cluster(FeatureLevel::NEWEST, members);
         settle(&mut world, |at| if at < losing { -30 } else { pay });
-        assert_eq!(world.state.large_deductions().is_some(), is_large, "{losing} of {members}, paying {pay}");
+        assert_eq!(!world.state.large_deductions().is_empty(), is_large, "{losing} of {members}, paying {pay}");
     }
 }
 
@@ -50,20 +50,32 @@ fn the_report_adds_up_what_was_really_taken_and_lasts_until_it_is_accepted() {
         points: Points(660),
         members: 7,
     };
-    assert_eq!(world.state.large_deductions(), Some(expected));
+    assert_eq!(world.state.large_deductions(), [expected]);
     let totals: Vec<i64> = world.state.queued().map(|(_, member)| member.hot.deductions.0).collect();
     assert_eq!(totals, [100, 100, 100, 100, 100, 100, 60]);
 
     let writes = world.operate("", Operation::AcceptMoves(Slot::Reward)).writes;
     let is_change = |write: &&RowWrite| matches!(write, RowWrite::Change(_));
     assert_eq!(writes.iter().filter(is_change).count(), 1, "the pay has not paused");
-    assert_eq!(world.state.large_deductions(), None);
+    assert_eq!(world.state.large_deductions(), []);
+}
+
+#[test]
+fn the_report_of_a_second_policy_does_not_replace_the_first() {
+    let mut world = cluster(FeatureLevel::NEWEST, 7);
+    world.stage("all:1", true);
+    world.operate("", crate::testing::PolicyUpload::native("all:1").activation()).reply.unwrap();
+    settle(&mut world, |_| -10);
+    settle(&mut world, |_| -20);
+
+    let reports = world.state.large_deductions().iter().map(|report| (report.policy, report.points.0));
+    assert_eq!(Vec::from_iter(reports), [(policy("flat"), 70), (policy("all:1"), 140)]);
 }
 
 #[test]
 fn an_earlier_level_stores_nothing_about_deductions() {
     let mut world = cluster(FeatureLevel(15), 7);
     settle(&mut world, |_| -60);
-    assert_eq!(world.state.large_deductions(), None);
+    assert_eq!(world.state.large_deductions(), []);
     assert!(world.state.members.values().all(|member| member.hot.deductions == Points::ZERO));
 }

@@ -203,7 +203,6 @@ impl State {
             return false;
         }
 
-        let is_guarded = self.has(Feature::GuardedPolicies);
         let state = self.slot_mut(slot);
         let present = (MemoryPlace::PRESENT, core::mem::take(&mut state.memory));
         for (place, memory) in [present].into_iter().chain(core::mem::take(&mut state.saved)) {
@@ -213,9 +212,6 @@ impl State {
         state.memory.row_bytes = layouts.present.as_ref().map_or(0, |present| present.layout.bytes() as usize);
         // These memories have seen rounds of which the slot knows nothing, so the previous policy's one may be old.
         state.row.previous_has_decided = None;
-        if is_guarded {
-            state.row.has_decided = Some(true);
-        }
         state.row.only_saved = None;
         state.row.present.clone_from(&layouts.present);
         state.row.saved = if layouts.saved.is_empty() { None } else { Some(layouts.saved.clone()) };

@@ -264,7 +264,7 @@ async fn admit_and_stage(
 async fn preview(
     app: &App,
     slot: Slot,
-    component: Arc<[u8]>,
+    bytes: Arc<[u8]>,
     config: String,
     declare_public: bool,
     query: &StageQuery,
@@ -285,7 +285,7 @@ async fn preview(
     let part = &app.part;
     let (limits, history_end) =
         part.group.read(|state| (state.latest_settings().policy_limits(), (state.meta.settled, state.meta.applied)));
-    let admitted = part.policies.admit(slot, component, config.clone(), declare_public, limits).await?;
+    let admitted = part.policies.admit(slot, Arc::clone(&bytes), config.clone(), declare_public, limits).await?;
     let admitted: Admitted = admitted.map_err(|findings| not_admitted(&findings))?;
 
     let digest = admitted.digest;
@@ -296,14 +296,15 @@ async fn preview(
         let policy = PolicyParts { component, config: &config_text, description: &description };
         preview_view(slot, digest, policy, state)
     });
-    let view = read.await?.body;
+    let mut view = read.await?.body;
 
     if let Some(node) = trial_node {
         return Ok(DryRunView { trial: Some(try_check(app, node, &admitted, &config).await?), ..view });
     }
 
     let row = shadow::unstaged_row(slot, &admitted, &config, history_end.0);
-    let candidate = Box::new(Candidate { digest, row, policy: Some(admitted.policy.clone()) });
+    view.notes.extend(part.group.read(|state| state.missing_label_values(&row)).map(|missing| missing.to_string()));
+    let candidate = Box::new(Candidate { digest, row, component: bytes, policy: Some(admitted.policy.clone()) });
     let mut verdict = part.policies.assess(&candidate).await?.verdict;
     if !query.dry_run {
         return Ok(DryRunView { verdict: Some(verdict), ..view });

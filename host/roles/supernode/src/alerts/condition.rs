@@ -107,7 +107,7 @@ pub struct Health {
     pub failing_policies: Vec<FailingPolicy>,
     pub high_fuel: Vec<HighFuel>,
     pub stopped_pay: Option<StoppedPay>,
-    pub large_deductions: Option<LargeDeductions>,
+    pub large_deductions: Vec<LargeDeductions>,
     pub config_files: FileAlerts,
     /// Each super with a seat, and the forged commands that it has proposed.
     pub forgeries: Vec<ForgeryStatus>,

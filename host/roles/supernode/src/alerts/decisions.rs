@@ -1,5 +1,5 @@
-//! Alerts about rounds that are settled without a decision: long series of suspect rounds, policies that fail or soon
-//! will, and pay that has stopped or was taken back.
+//! Alerts about the decisions of rounds: long series of suspect rounds, faults and high fuel of policies, and pay that has
+//! stopped.
 //!
 //! They follow from the replicated state, so every super raises them, also after a restart.
 

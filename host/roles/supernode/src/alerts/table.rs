@@ -60,7 +60,7 @@ fn answers(code: AlertCode, health: &Health, attention: &Attention) -> Answers<A
         PolicyFailing => word_all(&health.failing_policies, |policy| policy.slot),
         PolicyFuelHigh => word_all(&health.high_fuel, |policy| policy.slot),
         PayStopped => word(Answer::of(health.stopped_pay.as_ref())),
-        LargeDeductions => word(Answer::of(health.large_deductions.as_ref())),
+        LargeDeductions => word_all(&health.large_deductions, |deductions| deductions.policy),
         PolicyUnapproved => word(health.config_files.policy_unapproved()),
         ConfigNotApplied => word(health.config_files.config_not_applied()),
         ConfigNotLoaded => word(health.config_files.config_not_loaded()),

@@ -259,14 +259,14 @@ impl Scene {
         }
 
         let round = state.meta.settled;
-        let usage = state.meta.policy_usage.get_or_insert_default();
         if self.has(AlertCode::PolicyFuelHigh) {
+            let usage = state.meta.policy_usage.get_or_insert_default();
             usage.high_ban_fuel = Some(FuelUse { round, fuel: 190_000_000, members: 4 });
         }
         if self.has(AlertCode::LargeDeductions) {
             let (policy, points) = (Digest::of(b"reward"), kernel::Points(60));
-            usage.large_deductions =
-                Some(LargeDeductions { policy, first_round: RoundId(1), last_round: round, points, members: 6 });
+            state.slots[0].row.large_deductions =
+                Some(vec![LargeDeductions { policy, first_round: RoundId(1), last_round: round, points, members: 6 }]);
         }
 
         row.description.reasons = vec!["answered {number} for /a.iso".into(), "answered {number} for /b.iso".into()];

@@ -36,12 +36,14 @@ impl CheckTrial for WeakChecker {
 impl Checker {
     /// What speaks against a check on this super.
     async fn concern(&self, check: &PreparedPolicy, config: &str) -> Option<PolicyConcern> {
+        let members = self.inner.context.group.read(members_to_try);
+
         // Without the secret, no trial would count.
         if let Some(warning) = self.secret_warning(check.clone(), config).await {
-            return Some(PolicyConcern::new(ConcernKind::Other, warning));
+            let kind = if members.is_empty() { ConcernKind::Other } else { ConcernKind::NoResult };
+            return Some(PolicyConcern::new(kind, warning));
         }
 
-        let members = self.inner.context.group.read(members_to_try);
         let tried = members.len();
         let mut trials = FuturesUnordered::new();
         for node in members {

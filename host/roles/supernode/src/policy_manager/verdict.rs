@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use api::kinds::ConcernKind;
 use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
+use config::builtin;
 use futures_util::future::BoxFuture;
 use kernel::policies::interface::Slot;
 use kernel::policies::{PolicyRow, Switch};
@@ -26,8 +27,30 @@ const COMPILER_POLL: Duration = Duration::from_millis(50);
 pub struct Candidate {
     pub digest: Digest,
     pub row: PolicyRow,
+    pub component: Arc<[u8]>,
     /// `None` if this super cannot run it yet.
     pub policy: Option<PreparedPolicy>,
+}
+
+impl Candidate {
+    /// Its own digest, and those of the stored policies that are another build of it. Each build in JavaScript or Python
+    /// gives another component, and so may each release for a built-in policy.
+    fn builds(&self, state: &State) -> Vec<Digest> {
+        let name = &self.row.description.name;
+        let revision = policy::revision_of(&self.component);
+        let is_builtin = builtin::is_any_version(name, &self.row.component);
+
+        let mut builds = vec![self.digest];
+        for (digest, other) in state.policies.iter().filter(|(_, other)| other.config == self.row.config) {
+            let other_revision = state.components.get(&other.component).and_then(|bytes| policy::revision_of(bytes));
+            if revision.is_some() && revision == other_revision
+                || is_builtin && builtin::is_any_version(name, &other.component)
+            {
+                builds.push(*digest);
+            }
+        }
+        builds
+    }
 }
 
 /// A verdict, and what the policy was tried on.
@@ -54,7 +77,8 @@ impl PolicyManager {
 
         self.inner.group.read(|state| {
             let row = state.policies.get(&digest)?.clone();
-            Some(Box::new(Candidate { digest, row, policy: self.prepared_for_trial(state, &digest) }))
+            let component = Arc::clone(state.components.get(&row.component)?);
+            Some(Box::new(Candidate { digest, row, component, policy: self.prepared_for_trial(state, &digest) }))
         })
     }
 
@@ -109,7 +133,7 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
     concerns.extend(handover.warnings().into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
 
     if slot == Slot::Reward && state.may_pay_credit_again(digest, &candidate.row.schema()) {
-        let text = "the policy would return with an old memory, which lacks the rounds that were paid since, so it could \
+        let text = "the policy would return with an old memory, which lacks the rounds of later policies, so it could \
                     pay stored credit again. Correct the active policy instead, unless this one stores no credit";
         concerns.push(PolicyConcern::new(ConcernKind::PaysAgain, text));
     }
@@ -127,12 +151,16 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
-    if row.was_rolled_back(digest) {
+    // An operator has already accepted the active build.
+    let builds = if row.active == Some(digest) { vec![digest] } else { candidate.builds(state) };
+    if builds.iter().any(|build| row.was_rolled_back(*build)) {
         let text = "an operator has rolled this policy back, and `pingward changes` has the reason. Correct the policy, or \
-                    revert the file that names it";
+                    revert the file that names it. If the rollback was the mistake, accept this concern";
         concerns.push(PolicyConcern::new(ConcernKind::RolledBack, text));
     }
-    if let Some(failure) = row.failures().iter().rfind(|failure| failure.policy == digest && failure.caused_rollback) {
+    if let Some(failure) =
+        row.failures().iter().rfind(|failure| builds.contains(&failure.policy) && failure.caused_rollback)
+    {
         let text = format!(
             "the policy failed in round {}, and was replaced automatically. Correct the cause before you activate it again",
             failure.round.0

@@ -316,7 +316,7 @@ mod tests {
         let bytes = fs::read(root.join("plugins/prebuilt/cookbook/ripe-atlas-js.wasm")).unwrap();
 
         assert_eq!(
-            crate::revision_of(&bytes).map(str::to_owned),
+            policy::revision_of(&bytes).map(str::to_owned),
             Some(inputs::revision(TOOL, &manifest.tools.componentize.unwrap(), &sources)),
             "its source, the SDK or the contract changed: run `.ci/generate components` with node installed, and commit"
         );

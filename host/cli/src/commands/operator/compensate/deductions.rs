@@ -9,7 +9,7 @@ use commands::text::{Columns, field, note, pluralize, short};
 use http::Method;
 use kernel::base::limits::COMPENSATIONS;
 use kernel::points::compensate::content_key;
-use kernel::{Compensation, Digest, Points, RoundId};
+use kernel::{Compensation, Digest, IdPrefix, Points, RoundId};
 use serde_json::json;
 
 use super::{ROUTE, request_body};
@@ -23,6 +23,16 @@ pub struct Refund {
     pub dry_run: bool,
     pub confirm: ConfirmOptions,
     pub connection: ConnectionOptions,
+}
+
+/// A name would mean the policy that was staged last, which is often the correction of the one that is meant.
+pub fn digest_or_digits(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.parse::<Digest>().is_ok() || IdPrefix::parse(text).is_some();
+    if is_valid {
+        Ok(text.into())
+    } else {
+        Err("use the policy's digest from `pingward policy list`, or at least 8 digits of it")
+    }
 }
 
 impl Refund {
@@ -99,17 +109,17 @@ async fn read_deductions(api: &ApiClient, policy: &str, first_round: Option<u64>
     if !all.lines.is_empty() || all.removed_points > 0 {
         return Ok(all);
     }
-    let finding = match (all.decided_rounds, all.compensated_points) {
-        (0, _) => "has decided no pay",
-        (_, 0) => "has taken no points",
-        (_, _) => "has taken only points that were given back",
+    let other_policy = "`pingward rounds ROUND` shows the reward policy of a round";
+    let (finding, hint) = match (all.decided_rounds, all.compensated_points) {
+        (0, _) => ("has decided no pay", other_policy),
+        (_, 0) => ("has taken no points", other_policy),
+        (_, _) => ("has taken only points that were given back", "`pingward policy accept reward` ends the alert"),
     };
-    let message = format!(
-        "nothing was paid: from round {} on, the policy {} {finding}",
-        all.first_round,
-        short(&policy.to_owned())
-    );
-    Err(Failure::new(message, "`pingward rounds ROUND` shows the reward policy of a round"))
+    let policy = short(&policy.to_owned());
+    Err(Failure::new(
+        format!("nothing was paid: from round {} on, the policy {policy} {finding}", all.first_round),
+        hint,
+    ))
 }
 
 async fn read_period(api: &ApiClient, policy: &str, first_round: Option<u64>) -> Result<Deductions, Failure> {

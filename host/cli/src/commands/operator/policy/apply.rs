@@ -26,10 +26,10 @@ use serde_json::{Value, json};
 
 use self::compare::{FilePolicy, SlotPlan, SlotState, compare};
 use self::preview::{plan_json, plan_text, preview, remarks_text, splits_text};
-use self::settings::Surroundings;
+use self::settings::OtherKeys;
 use super::activate::ActivationOptions;
 use super::approve::{approve_command, signers_text};
-use super::concerns::{ask_despite, confirm_policy, with_concerns};
+use super::concerns::{ask_despite, concerns_text, confirm_policy, with_concerns};
 use super::readiness::wait_until_active;
 use super::stage::removed_text;
 use super::upload;
@@ -89,23 +89,24 @@ impl Apply {
 
         let mut plans = block_on(compare(&api, policies))?;
         let settings = block_on(api.read("/v1/settings"))?;
-        let surroundings = Surroundings::compare(&file, &settings, &self.connection.as_typed());
+        let other_keys = OtherKeys::compare(&file, &settings, &self.connection.as_typed());
         if self.check {
-            return self.report_differences(&plans, &surroundings);
+            return self.report_differences(&plans, &other_keys);
         }
 
         for plan in &mut plans {
             plan.passed_cases = self.run_cases(&plan.policy)?;
         }
-        block_on(self.apply(&api, plans, &surroundings))
+        block_on(self.apply(&api, plans, &other_keys))
     }
 
-    fn report_differences(&self, plans: &[SlotPlan], surroundings: &Surroundings) -> Result<(), Failure> {
-        let text = slots_text(plans) + &surroundings.text();
-        self.connection.output.print(&answer(plans, surroundings, None), |_| text)?;
+    fn report_differences(&self, plans: &[SlotPlan], other_keys: &OtherKeys) -> Result<(), Failure> {
+        let remarks: String = plans.iter().map(remarks_text).collect();
+        let text = slots_text(plans) + &remarks + &other_keys.text();
+        self.connection.output.print(&answer(plans, other_keys, None), |_| text)?;
 
         let slots = plans.iter().filter(|plan| plan.state == SlotState::Differs).map(|plan| plan.policy.slot.name());
-        let differing: Vec<&str> = slots.chain(surroundings.differing.iter().map(|setting| setting.key)).collect();
+        let differing: Vec<&str> = slots.chain(other_keys.differing.iter().map(|setting| setting.key)).collect();
         if differing.is_empty() {
             return Ok(());
         }
@@ -124,22 +125,22 @@ impl Apply {
         Ok(Some(report.total()))
     }
 
-    async fn apply(
-        &self,
-        api: &ApiClient,
-        mut plans: Vec<SlotPlan>,
-        surroundings: &Surroundings,
-    ) -> Result<(), Failure> {
+    async fn apply(&self, api: &ApiClient, mut plans: Vec<SlotPlan>, other_keys: &OtherKeys) -> Result<(), Failure> {
         for plan in plans.iter_mut().filter(|plan| plan.state == SlotState::Differs) {
-            plan.preview = Some(Box::pin(preview(api, &self.file, &plan.policy, self.publicity)).await?);
+            let tried = Box::pin(preview(api, &self.file, &plan.policy, self.publicity)).await;
+            // The policy may need a limit that only the file has.
+            if tried.is_err() && !other_keys.differing.is_empty() {
+                note(concerns_text(&other_keys.concerns(), None).trim_end());
+            }
+            plan.preview = Some(tried?);
         }
 
         let output = self.connection.output;
         let splits = splits_text(&plans);
         let remarks: String = plans.iter().map(remarks_text).collect();
-        let text = slots_text(&plans) + &remarks + &splits + &surroundings.text();
+        let text = slots_text(&plans) + &remarks + &splits + &other_keys.text();
         let of_policies = plans.iter().flat_map(SlotPlan::concerns).cloned();
-        let concerns: Vec<PolicyConcern> = of_policies.chain(surroundings.concerns()).collect();
+        let concerns: Vec<PolicyConcern> = of_policies.chain(other_keys.concerns()).collect();
 
         // A policy of the file that is scheduled already keeps its round, because owners have been told of it.
         let changes: Vec<&SlotPlan> = plans.iter().filter(|plan| plan.state == SlotState::Differs).collect();
@@ -147,7 +148,7 @@ impl Apply {
             if !self.dry_run {
                 finish_earlier_run(api, &plans).await?;
             }
-            output.print(&answer(&plans, surroundings, None), |_| text + "nothing was changed\n")?;
+            output.print(&answer(&plans, other_keys, None), |_| text + "nothing was changed\n")?;
             return self.require_no_concern(&concerns);
         }
 
@@ -165,8 +166,7 @@ impl Apply {
         let options = ActivationOptions::earliest(self.reason.clone());
         let round = Box::pin(options.schedule_when_ready(api, &policies, staging_time)).await?.round;
         let is_active = wait_unless_announced(api, &policies, round).await.map_err(|it| it.with("round", round))?;
-        output
-            .print(&answer(&plans, surroundings, Some(round)), |_| sentences(&result_text(&policies, round, is_active)))
+        output.print(&answer(&plans, other_keys, Some(round)), |_| sentences(&result_text(&policies, round, is_active)))
     }
 
     /// The result of a run that changes nothing, and so has no question to ask.
@@ -174,7 +174,10 @@ impl Apply {
         if self.accept.accepts_concerns() || !concerns.iter().any(PolicyConcern::stops_change) {
             return Ok(());
         }
-        let failure = Failure::new("there is a concern about this file", "correct its cause, or add --accept-warnings");
+        let failure = Failure::new(
+            "there is a concern about this file",
+            "correct the cause of the concern, or add --accept-warnings",
+        );
         Err(with_concerns(failure, concerns).at(self.file.display().to_string()))
     }
 
@@ -268,10 +271,10 @@ fn result_text(policies: &[(Slot, &str)], round: u64, is_active: bool) -> String
 }
 
 /// `round` is the one for which this run has scheduled changes.
-fn answer(plans: &[SlotPlan], surroundings: &Surroundings, round: Option<u64>) -> Value {
+fn answer(plans: &[SlotPlan], other_keys: &OtherKeys, round: Option<u64>) -> Value {
     json!({
         "slots": plans.iter().map(plan_json).collect::<Value>(), "round": round,
-        "settings": to_json(&surroundings.differing), "notes": surroundings.notes,
+        "settings": to_json(&other_keys.differing), "notes": other_keys.notes,
     })
 }
 

@@ -111,9 +111,9 @@ impl Wording for LargeDeductions {
             ListRewards,
             " shows the deductions. If they are a mistake, correct the policy or its input, and give them back with ",
             GiveBackDeductions.of([policy.to_string(), first_round.to_string()]),
-            "; an earlier round also covers smaller deductions. In either case, ",
+            ". To include smaller deductions before that round, give an earlier `--from`. Then ",
             AcceptPolicy.of(["reward"]),
-            " ends this alert"
+            " ends this alert, also if the deductions are right"
         ];
         AlertCode::LargeDeductions.alert(format!("the reward policy took {taken}, which is more than it paid"), hint)
     }

@@ -151,7 +151,7 @@ fn run_last_round(round: &Rehearsal, policy: &dyn Policy) -> Option<PolicyConcer
 
         let kind = match concern {
             Concern::Fails(_) => ConcernKind::Faults,
-            Concern::ExcludesMost { .. } => ConcernKind::ExcludesMost,
+            Concern::ExcludesMost { .. } | Concern::StrikesMost { .. } => ConcernKind::ExcludesMost,
             // A round in which no member could be paid is no evidence against the policy.
             Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
             Concern::PaysNobody { .. } => ConcernKind::PaysNobody,

@@ -30,7 +30,7 @@ const FAILURE_COLUMNS = {
   Why: (failure) => [failure.kind, failure.message].filter(Boolean).join(": "),
   Result: ({ replaced, faulty_rounds: rounds }) => {
     if (replaced) return "replaced automatically";
-    return rounds ? `stays active; ${count(rounds.count, "round")} from round ${rounds.first} on decided nothing` : "stays active";
+    return rounds ? `stays active; ${count(rounds.count, "round")} from round ${rounds.first} on decided nothing` : "not replaced";
   },
 };
 

@@ -85,6 +85,7 @@ mod tests {
             has_decided: None,
             previous_has_decided: None,
             rolled_back: None,
+            large_deductions: None,
         }
     }
 

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use api::typed::Typed;
-use api::view::{PoliciesView, PolicyConcern, PolicyView, SlotView};
+use api::view::{FailureView, PoliciesView, PolicyConcern, PolicyView};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use config::{Component, PolicySource};
@@ -82,6 +82,8 @@ pub struct SlotPlan {
     /// `None` if the digest is that of the file's own component.
     pub equivalence: Option<Equivalence>,
     pub replaced_change: Option<ReplacedChange>,
+    /// The latest fault of the active policy, if the file keeps that policy.
+    pub failure: Option<FailureView>,
     /// `None` until the cases have run, and unless the policy is a project.
     pub passed_cases: Option<usize>,
     /// `None` until the super has tried the policy, and unless the slot differs.
@@ -137,9 +139,7 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         Some(_) if active.is_some() && scheduled.is_some() => (SlotState::Unchanged, active),
         Some(next) if scheduled.is_some() => (SlotState::Scheduled(next.round), scheduled),
         // Activating the active policy again cancels a scheduled change.
-        None | Some(_) => {
-            (SlotState::Differs, active.or_else(|| rejected(&matches, row)).or_else(|| most_approved(&matches)))
-        }
+        None | Some(_) => (SlotState::Differs, active.or_else(|| most_approved(&matches))),
     };
 
     let replaced_round = round_of_change(cluster, policy.slot).filter(|_| state == SlotState::Differs);
@@ -157,7 +157,9 @@ async fn compare_slot(api: &ApiClient, cluster: &PoliciesView, mut policy: FileP
         policy.component = download_component(api, &found.stored.component).await?;
     }
     let digest = chosen.map_or_else(|| own_digest.into(), |found| found.stored.digest.clone());
-    Ok(SlotPlan { policy, state, digest, equivalence, replaced_change, passed_cases: None, preview: None })
+    let failure = row.failures.iter().rfind(|failure| failure.digest == digest && failure.is_deterministic());
+    let failure = failure.filter(|_| state == SlotState::Unchanged).cloned();
+    Ok(SlotPlan { policy, state, digest, equivalence, replaced_change, failure, passed_cases: None, preview: None })
 }
 
 /// The round from which the slot has another policy than the active one.
@@ -176,17 +178,9 @@ async fn find_equivalence(
         return Ok(stored.is_builtin(name).then_some(Equivalence::Release));
     }
 
-    let Some(revision) = authoring::revision_of(&policy.component) else { return Ok(None) };
+    let Some(revision) = policy::revision_of(&policy.component) else { return Ok(None) };
     let component = download_component(api, &stored.component).await?;
-    Ok((authoring::revision_of(&component) == Some(revision)).then_some(Equivalence::Revision))
-}
-
-/// The build that was rolled back. A new one has another digest, so the super would have no concern about it.
-fn rejected<'a, 'b>(matches: &'a [Match<'b>], slot: &SlotView) -> Option<&'a Match<'b>> {
-    matches.iter().find(|found| {
-        found.stored.rolled_back
-            || slot.failures.iter().any(|failure| failure.replaced && failure.digest == found.stored.digest)
-    })
+    Ok((policy::revision_of(&component) == Some(revision)).then_some(Equivalence::Revision))
 }
 
 /// Approvers sign one build, so a new one would never have their signatures. A build without any is kept too, because

@@ -174,8 +174,11 @@ fn records_text(counts: Option<&RecordCounts>) -> String {
 
 /// The notes, warnings and concerns about a slot, which follow the lines of all slots.
 pub fn remarks_text(plan: &SlotPlan) -> String {
-    let Some(Preview { view, .. }) = &plan.preview else { return String::new() };
     let slot = plan.policy.slot;
+    if let Some(failure) = &plan.failure {
+        return sentences(&format!("note: {}", field(&failure.summary(slot))));
+    }
+    let Some(Preview { view, .. }) = &plan.preview else { return String::new() };
 
     let handover = view.handover.iter().flat_map(|handover| handover.summary.iter().chain(&handover.notes));
     let notes = view.notes.iter().chain(handover).map(|note| format!("note: {slot}: {}", field(note)));

@@ -5,6 +5,7 @@ use api::text::set_command;
 use api::view::{PolicyConcern, SettingsView};
 use commands::text::sentences;
 use config::PolicyFile;
+use kernel::checks::CheckMode;
 use kernel::policies::interface::Slot;
 use serde::Serialize;
 
@@ -12,7 +13,7 @@ use crate::commands::operator::policy::activate::mode_text;
 use crate::commands::operator::policy::concerns::concerns_text;
 
 /// What the file has beside its policies.
-pub struct Surroundings {
+pub struct OtherKeys {
     pub differing: Vec<DifferingSetting>,
     pub notes: Vec<String>,
 }
@@ -28,7 +29,7 @@ pub struct DifferingSetting {
     command: String,
 }
 
-impl Surroundings {
+impl OtherKeys {
     /// `options` are those of the connection, which the commands need too.
     pub fn compare(file: &PolicyFile, cluster: &SettingsView, options: &str) -> Self {
         let settings = file.settings.iter().map(|(key, value)| DifferingSetting {
@@ -64,13 +65,25 @@ impl Surroundings {
 impl DifferingSetting {
     fn concern(&self) -> PolicyConcern {
         let Self { key, file, cluster, command } = self;
-        let text = match cluster {
-            Some(cluster) => format!(
-                "{key} is `{file}` in the file, but `{cluster}` in the cluster, and this command changes only policies. \
-                 Run `{command}`, or correct the file"
-            ),
-            None => format!("the file sets {key}, which this super does not know. Upgrade the supers first"),
+        let Some(cluster) = cluster else {
+            let text = format!("the file sets {key}, which this super does not know. Upgrade the supers first");
+            return PolicyConcern::new(ConcernKind::SettingDiffers, text);
         };
+
+        let mut text = format!(
+            "{key} is {} in the file, but {} in the cluster, and this command changes only policies. Run `{command}`, or \
+             correct the file",
+            value_text(file),
+            value_text(cluster)
+        );
+        // A super tries a check only while checks are enforced, and enforcing them without a check stops all pay.
+        if *key == "checks.mode" && file == CheckMode::Enforce.name() && cluster == CheckMode::Off.name() {
+            text += ". It is safer to begin with `observe` in both places, which shows the nodes that would fail";
+        }
         PolicyConcern::new(ConcernKind::SettingDiffers, text)
     }
+}
+
+fn value_text(value: &str) -> String {
+    if value.is_empty() { "empty".into() } else { format!("`{value}`") }
 }
