@@ -103,8 +103,7 @@ impl AcceptOptions {
             return Ok(());
         }
         if !self.confirm.is_asking() {
-            let hint = "correct the cause of the concern. To make the change anyway, add --accept-warnings, or run the command in a \
-                        terminal without --yes";
+            let hint = "correct the cause of the concern, or add --accept-warnings to make the change anyway";
             return Err(Failure::new("this change was not made, because of a concern", hint));
         }
         ask_person(question, "--accept-warnings")

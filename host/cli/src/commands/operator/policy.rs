@@ -327,7 +327,8 @@ impl Rollback {
                 .is_none_or(|next| !next.cancellable && next.digest.as_ref() != Some(&previous.digest))
         {
             let confirmed = confirm_stored(&api, self.slot, &previous.digest, self.accept).await;
-            confirmed.map_err(|failure| failure.at(format!("the previous policy, {}", short(&previous.digest))))?;
+            let place = format!("the previous policy, {}", short(&previous.digest));
+            confirmed.map_err(|failure| Failure { location: failure.location.or(Some(place)), ..failure })?;
         }
 
         let message =
