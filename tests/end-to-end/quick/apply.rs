@@ -148,6 +148,8 @@ fn a_setting_that_differs_stops_the_file_until_its_command_has_run() {
     assert_result(apply(&site, &file, &["--yes"]), 1, &[&format!("`pingward {command}`"), "points: "]);
     let refused = format!("{limit}[policy.reward]\nconfig = {{ unknown = 1 }}\n");
     assert_result(apply(&site, &refused, &["--yes"]), 1, &["not_admitted", command]);
+    let enforced = "[checks]\nmode = 'enforce'\n[policy.check]\ncomponent = 'builtin:check-http'\n";
+    assert_result(apply(&site, enforced, &["--yes"]), 1, &["cluster set checks.mode enforce", "begin with `observe`"]);
     let only_the_limit = format!("{limit}{}", REWARD.replace("12", "10"));
     assert_result(apply(&site, &only_the_limit, &["--yes"]), 1, &["reward   unchanged", command]);
     assert_result(apply(&site, &only_the_limit, &["--check"]), 1, &["in: guardrails.points_member"]);
@@ -297,8 +299,11 @@ fn a_new_build_of_the_same_sources_does_not_undo_a_rollback() {
     let stage = ["policy", "stage", "ban", "rule.wasm", "--policy-config", "ban = 40", "--activate", "--yes"];
     assert_eq!(run_with_leader(&site.folder, &stage).status.code(), Some(1));
 
+    // Once a build is accepted, a rollback can return to it.
+    assert_result(apply(&site, &file, &["--accept-warnings"]), 0, &["active from round"]);
     write_build(&site, "corrected", "c");
     assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
+    site.run_ok(&["policy", "rollback", "ban"]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use cluster::kit::ban_policy::{misbehave, policy_config};
 use cluster::kit::{
-    Site, assert_accounts_balance, find_member, get, last_round, run_err, run_ok, slot_of_round, start_followers,
+    Site, assert_accounts_balance, find_member, get, last_round, run, run_err, run_ok, slot_of_round, start_followers,
     start_super, until, wait_until_paid,
 };
 use serde_json::Value;
@@ -98,7 +98,7 @@ fn a_failing_policy_stays_although_there_is_a_previous_one_and_the_hint_leads_ba
         &[back, r#"{"points_per_round":10}"#, &format!("from {first} on")],
     );
 
-    assert_contains(&site.run_ok(&["policy", "rollback", "reward", "--yes"]), &[&format!("rounds from {first} to ")]);
+    assert_contains(&site.run_ok(&["policy", "rollback", "reward", "--yes"]), &[&format!("began in round {first},")]);
     until("the previous policy", || (reward()["active"]["digest"] == good).then_some(()));
 }
 
@@ -138,6 +138,7 @@ fn a_fault_in_the_rehearsal_fails_the_commands_of_authors() {
     std::fs::write(folder.path().join("cases.toml"), &case).unwrap();
     let (code, text) = run_err(folder.path(), &test);
     assert!(code == 1 && text.contains("the policy failed after"), "{text}");
+    assert!(run(folder.path(), &[test.as_slice(), &["--json"]].concat()).stdout.is_empty(), "no report claims a pass");
     std::fs::write(folder.path().join("cases.toml"), case + "settings = { 'guardrails.points_member' = 5000 }\n")
         .unwrap();
     run_ok(folder.path(), &test);

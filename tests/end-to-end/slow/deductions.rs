@@ -62,6 +62,8 @@ fn the_hint_of_the_alert_gives_all_deductions_back_once() {
     assert!(site.run_ok(&with("--dry-run")).contains(" points in 6 lines"));
     assert_eq!((run_err(&site.folder, &refund).0, total(&site, "earned")), (2, left));
 
+    assert_eq!(run_err(&site.folder, &["compensate", "--policy", "forfeit", "--yes"]).0, 2, "a name is ambiguous");
+
     site.run_ok(&with("--yes"));
     let (code, text) = run_err(&site.folder, &with("--yes"));
     assert!(code == 1 && text.contains("nothing was paid"), "{text}");

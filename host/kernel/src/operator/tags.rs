@@ -27,8 +27,12 @@ impl State {
 
     /// The tag of the slots, of all policies that are staged or in use, and of the supers that must acknowledge them.
     pub fn policies_tag(&self) -> Digest {
-        // A policy may get its first member at any time, which must not make an operator's request stale.
-        let slots: Vec<_> = self.slots.iter().map(|slot| SlotRow { has_decided: None, ..slot.row.clone() }).collect();
+        // A policy may get its first member or take points at any time, which must not make an operator's request stale.
+        let slots: Vec<_> = self
+            .slots
+            .iter()
+            .map(|slot| SlotRow { has_decided: None, large_deductions: None, ..slot.row.clone() })
+            .collect();
         let policies: Vec<_> = self.policies.iter().collect();
         let seats: Vec<_> = self.meta.seats.iter().map(|row| (row.seat, row.holder.node)).collect();
         match &self.meta.approvers {

@@ -107,7 +107,7 @@ impl Rehearsal {
     /// member is up gets many strikes, as if the round had been repeated, and is judged again.
     fn after_many_strikes(&self, policy: &dyn Policy, first: &Judgement) -> Option<Concern> {
         // A memory may already have this round, and then makes a repeated one look like a node that is stuck.
-        if !self.inputs.memory.is_empty() {
+        if self.inputs.memory.iter().any(|byte| *byte != 0) {
             return None;
         }
 

@@ -91,7 +91,9 @@ impl Compensate {
         let Self { file, policy, since, reason, again, dry_run, confirm, connection } = self;
         match (file, policy) {
             (Some(file), _) => FilePayment { file, reason, again, dry_run, confirm, connection }.run().await,
-            (None, Some(policy)) => Refund { policy, since, reason, dry_run, confirm, connection }.run().await,
+            (None, Some(policy)) => {
+                Box::pin(Refund { policy, since, reason, dry_run, confirm, connection }.run()).await
+            }
             (None, None) => unreachable!("clap requires a file or a policy"),
         }
     }

@@ -255,8 +255,7 @@ impl AcceptPolicy {
 
         let message = match self.slot {
             Slot::Reward => {
-                "accepted: the alert `large_deductions` has ended, and `pay_stopped` is silent until the next pay"
-                    .into()
+                "accepted all deductions so far, and any pause of the pay until the policy pays again".into()
             }
             slot if was_held => {
                 let names =
@@ -331,8 +330,7 @@ impl Rollback {
             confirmed.map_err(|failure| Failure { location: failure.location.or(Some(place)), ..failure })?;
         }
 
-        let message =
-            |answer: &EffectiveFrom| rollback_text(self.slot, before, answer) + &faults_text(self.slot, before);
+        let message = |answer: &EffectiveFrom| rollback_text(self.slot, before, answer);
         let sent = self.connection.send_change(&api, (Method::POST, &route), &body, message).await;
         sent.map_err(|failure| match &before.previous {
             Some(previous) if failure.has_code(Code::NotApproved) => {
@@ -344,11 +342,14 @@ impl Rollback {
     }
 }
 
-/// A rollback clears the report of faults, which the operator still needs for a compensation.
-fn faults_text(slot: Slot, before: &SlotView) -> String {
-    let last = before.failures.last().filter(|failure| failure.faulty_rounds.is_some());
-    last.map(|failure| format!("\nnote: {}{}", field(&failure.summary(slot)), failure.compensation_hint(slot)))
-        .unwrap_or_default()
+/// A rollback clears the report of a policy that is failing, which the operator still needs for a compensation.
+fn faults_text(slot: Slot, before: &SlotView) -> Option<String> {
+    let failure = before.failures.last().filter(|_| !before.faults.is_empty())?;
+    let first = failure.faulty_rounds?.first;
+    let compensation = failure.compensation_hint(slot);
+    Some(format!(
+        "\nnote: the faults of the active policy began in round {first}, and can last until the switch{compensation}"
+    ))
 }
 
 /// Describes the effect of a rollback. `before` is the slot before the request.
@@ -366,7 +367,13 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             format!("an automatic rollback is scheduled: {} decides from round {round} on", name(next.policy.as_ref()))
         }
         Some(next) if answer.cancelled.is_some() || target.is_none() => {
-            let further = target.map(|_| format!("\nanother rollback would return to {previous}")).unwrap_or_default();
+            let further = match target {
+                Some(target) if next.digest.as_ref() == Some(&target.digest) => {
+                    "\nanother rollback would return to that policy, if you accept the concern".into()
+                }
+                Some(_) => format!("\nanother rollback would return to {previous}"),
+                None => String::new(),
+            };
             format!("cancelled the activation of {}; {active} stays active{further}", name(next.policy.as_ref()))
         }
         None if let Some(digest) = &answer.cancelled => {
@@ -376,7 +383,10 @@ fn rollback_text(slot: Slot, before: &SlotView, answer: &EffectiveFrom) -> Strin
             let memory = handover_text(target.rollback_handover.as_ref());
             let changes = diff_lines(&target.diff);
             let signers = signers_line(target.approvals.as_ref());
-            format!("the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}")
+            let faults = faults_text(slot, before).unwrap_or_default();
+            format!(
+                "the previous {slot} policy decides from round {round} on: {previous}{memory}{changes}{signers}{faults}"
+            )
         }
         _ => format!(
             "nothing changed: {previous} was rolled back already, and {active} decides from round {round} on; \

@@ -39,9 +39,11 @@ fn deductions_are_large_if_they_exceed_the_pay_and_hit_more_members_than_the_gua
 #[test]
 fn the_report_adds_up_what_was_really_taken_and_lasts_until_it_is_accepted() {
     let mut world = cluster(FeatureLevel::NEWEST, 7);
+    let tag = world.state.policies_tag();
     settle(&mut world, |_| -60);
     settle(&mut world, |at| if at < 6 { -60 } else { 0 });
     settle(&mut world, |_| 10);
+    assert_eq!(world.state.policies_tag(), tag, "a conditional rollback stays possible");
 
     let expected = LargeDeductions {
         policy: policy("flat"),

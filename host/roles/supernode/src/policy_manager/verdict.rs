@@ -151,8 +151,13 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
-    // An operator has already accepted the active build.
-    let builds = if row.active == Some(digest) { vec![digest] } else { candidate.builds(state) };
+    // An operator has accepted one build if it is in use, whatever happened to the others.
+    let is_accepted =
+        |build: &Digest| [row.active, row.rollback_target()].contains(&Some(*build)) && !row.was_rolled_back(*build);
+    let mut builds = candidate.builds(state);
+    if builds.iter().any(is_accepted) {
+        builds = vec![digest];
+    }
     if builds.iter().any(|build| row.was_rolled_back(*build)) {
         let text = "an operator has rolled this policy back, and `pingward changes` has the reason. Correct the policy, or \
                     revert the file that names it. If the rollback was the mistake, accept this concern";

@@ -74,7 +74,7 @@ impl Refund {
         require_all_reached(&found)
     }
 
-    /// One compensation is one entry of the log, so many lines need several.
+    /// One compensation is one entry of the log, which limits its number of lines.
     async fn pay(&self, api: &ApiClient, policy: &str, lines: &[DeductionLine]) -> Result<Compensated, Failure> {
         let reason = format!("gives back the deductions of the policy {}", short(&policy.to_owned()));
         let mut paid = Compensated { lines: 0, points: 0 };
@@ -113,7 +113,10 @@ async fn read_deductions(api: &ApiClient, policy: &str, first_round: Option<u64>
     let (finding, hint) = match (all.decided_rounds, all.compensated_points) {
         (0, _) => ("has decided no pay", other_policy),
         (_, 0) => ("has taken no points", other_policy),
-        (_, _) => ("has taken only points that were given back", "`pingward policy accept reward` ends the alert"),
+        (_, _) => (
+            "has taken only points that were given back",
+            "if no other policy needs a refund, `pingward policy accept reward` ends the alert",
+        ),
     };
     let policy = short(&policy.to_owned());
     Err(Failure::new(

@@ -107,14 +107,16 @@ impl Wording for LargeDeductions {
             format!("{points} from up to {members} nodes a round, in the rounds from {first_round} to {last_round}")
         };
 
+        let digits = policy.to_string().replace("sha256:", "");
         let hint = hint![
             ListRewards,
             " shows the deductions. If they are a mistake, correct the policy or its input, and give them back with ",
             GiveBackDeductions.of([policy.to_string(), first_round.to_string()]),
             ". To include smaller deductions before that round, give an earlier `--from`. Then ",
             AcceptPolicy.of(["reward"]),
-            " ends this alert, also if the deductions are right"
+            " ends this alert for all policies, also if the deductions are right"
         ];
-        AlertCode::LargeDeductions.alert(format!("the reward policy took {taken}, which is more than it paid"), hint)
+        AlertCode::LargeDeductions
+            .alert(format!("the reward policy {digits:.8} took {taken}, which is more than it paid"), hint)
     }
 }

@@ -218,7 +218,7 @@ pub fn plan_json(plan: &SlotPlan) -> Value {
 
     json!({
         "slot": plan.policy.slot.name(), "state": state, "round": round, "digest": plan.digest,
-        "compared_by": compared_by, "passed_cases": plan.passed_cases,
+        "compared_by": compared_by, "passed_cases": plan.passed_cases, "failure": plan.failure,
         "preview": plan.preview.as_ref().map(|preview| to_json(&preview.view)),
         "records": plan.preview.as_ref().and_then(|preview| preview.records.as_ref()),
     })

@@ -76,7 +76,7 @@ impl DifferingSetting {
             value_text(file),
             value_text(cluster)
         );
-        // A super tries a check only while checks are enforced, and enforcing them without a check stops all pay.
+        // Enforcing first would stop all pay for lack of a check. Enforcing last would rely on a check that nobody has tried.
         if *key == "checks.mode" && file == CheckMode::Enforce.name() && cluster == CheckMode::Off.name() {
             text += ". It is safer to begin with `observe` in both places, which shows the nodes that would fail";
         }
