@@ -11,7 +11,7 @@ use super::rig::{self, BAN_POLICY, Rig, RigOptions, key};
 
 /// A cluster with the super and the policies of a [`Rig`].
 pub struct OldHistory {
-    state: State,
+    state: Box<State>,
     store: Store,
     disks: Disks,
     options: RigOptions,
@@ -32,7 +32,7 @@ impl OldHistory {
 
         let disks = Disks::memory();
         let store = disks.open(options.history_bytes).unwrap();
-        let mut history = Self { state: State::default(), store, disks, options };
+        let mut history = Self { state: Box::default(), store, disks, options };
         creation.into_iter().chain(setup).for_each(|command| history.apply(command));
         history
     }

@@ -185,7 +185,9 @@ fn a_fault_in_a_past_round_is_a_concern_although_its_cause_is_gone() {
     }
 
     let rules = "[{ labels = { tier = 'gold' }, points = 5000 }, { points = 10 }]";
-    let file = format!("[policy.reward]\ncomponent = 'builtin:reward-table'\nconfig = {{ rules = {rules} }}\n");
+    let file = format!(
+        "[policy.reward]\ncomponent = 'builtin:reward-table'\nconfig = {{ max_points = 5000, rules = {rules} }}\n"
+    );
     assert_result(
         apply(&site, &file, &["--yes"]),
         1,

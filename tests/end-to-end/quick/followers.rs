@@ -1,12 +1,9 @@
 //! Followers recover from lifted bans, moved supers and outages without any action of their owners.
 
-use std::io::{BufRead as _, BufReader};
-
 use cluster::kit::strikes::{LENIENT, assert_no_strike, kill_until};
 use cluster::kit::{
-    Site, find_member, free_address, free_port, get, last_round, repository, request, run, run_err, send_request,
-    start_group, start_super, until, wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing,
-    wait_until_paid_again,
+    Site, find_member, free_address, free_port, get, last_round, repository, request, run, run_err, start_group,
+    start_super, until, wait_for_more_than, wait_for_round, wait_for_rounds, wait_for_standing, wait_until_paid_again,
 };
 use rustix::process::Signal;
 
@@ -110,10 +107,7 @@ fn assert_only_a_token_shows_the_other_machine(site: &Site) {
     let mut public = vec![until("the warning", || Some(read("/v1/status", "")).filter(|it| it.contains("same key")))];
     public.extend(["/readyz", "/metrics", "/"].map(|path| read(path, "")));
     public.push(read("/v1/status", "a-token-of-another-node"));
-    if get(&site.api, "/v1/status")["warning"].is_string() {
-        let events = BufReader::new(send_request(&site.api, "GET", "/v1/events", &[], b"").unwrap());
-        public.extend(events.lines().map(Result::unwrap).find(|line| line.contains("\"earned\"")));
-    }
+    public.push(read("/v1/events?recent=100&follow=false", ""));
     assert!(public.iter().all(|text| !text.contains(&address)), "{address}: {public:#?}");
 }
 

@@ -449,7 +449,7 @@ ban: staged policy cc: approved by alice, bob
         let restarted = rollback_text(Slot::Ban, &restarting, &answer);
         assert!(restarted.contains("old (d); strikes of 2 nodes start at 0"), "{restarted}");
 
-        let digest = Some("d".into());
+        let digest = Some("e".into());
         let emergency = false;
         let next = ScheduledView {
             digest,
