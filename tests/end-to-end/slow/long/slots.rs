@@ -124,7 +124,7 @@ fn the_same_mistakes_are_reported_and_undone_in_all_four_slots() {
             }
             assert!(view(&site, slot)["scheduled"].is_null(), "a fault has caused a rollback");
 
-            site.run_ok(&["policy", "activate", good.as_str().unwrap()]);
+            site.run_ok(&["policy", "activate", good.as_str().unwrap(), "--accept-warnings"]);
             // On a busy machine, the good policy can exceed the time limit, and then has a failure of its own.
             until("the failures of the mistake to be cleared", || {
                 let failures = view(&site, slot)["failures"].take();
