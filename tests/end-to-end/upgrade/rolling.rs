@@ -6,7 +6,7 @@ use std::process::Command;
 use cluster::kit::formats::{assert_audit_confirms, assert_supers_agree, wait_for_level};
 use cluster::kit::strikes::assert_no_strike;
 use cluster::kit::{
-    Site, find_member, get, program, seal_record, try_get, until, wait_for_rounds, wait_until_paid,
+    Site, find_member, program, request, seal_record, try_get, until, wait_for_rounds, wait_until_paid,
     wait_until_paid_again,
 };
 use kernel::FeatureLevel;
@@ -84,7 +84,9 @@ fn pay_the_old_follower(site: &Site, follower: &Site) {
     let earned = find_member(&site.api, "old").unwrap()["earned"].as_i64().unwrap();
     follower.run_ok(&["owner", "payout-address", "account-1", "--key", "node.key", "--api", &site.api]);
     site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
-    let rows = get(&site.api, "/v1/payouts/first/rows");
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let bearer = format!("Bearer {}", token.trim());
+    let rows = request(&site.api, "GET", "/v1/payouts/first/rows", &[("authorization", &bearer)], &[]).unwrap().json;
     let [row] = &rows["rows"].as_array().unwrap()[..] else { panic!("{rows}") };
     assert!(row["address"] == "account-1" && row["points"].as_i64().unwrap() >= earned, "{earned}: {row}");
 }
