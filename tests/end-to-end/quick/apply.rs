@@ -305,6 +305,8 @@ fn a_new_build_of_the_same_sources_does_not_undo_a_rollback() {
     assert_result(apply(&site, &file, &["--accept-warnings"]), 0, &["active from round"]);
     write_build(&site, "corrected", "c");
     assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
+    write_build(&site, "first", "d");
+    assert_result(apply(&site, &file, &["--yes"]), 1, &["has rolled this policy back"]);
     site.run_ok(&["policy", "rollback", "ban"]);
 }
 

@@ -98,7 +98,10 @@ fn a_failing_policy_stays_although_there_is_a_previous_one_and_the_hint_leads_ba
         &[back, r#"{"points_per_round":10}"#, &format!("from {first} on")],
     );
 
-    assert_contains(&site.run_ok(&["policy", "rollback", "reward", "--yes"]), &[&format!("began in round {first},")]);
+    assert_contains(
+        &site.run_ok(&["policy", "rollback", "reward", "--yes"]),
+        &[&format!("faults from round {first} to ")],
+    );
     until("the previous policy", || (reward()["active"]["digest"] == good).then_some(()));
 }
 

@@ -342,13 +342,14 @@ impl Rollback {
     }
 }
 
-/// A rollback clears the report of a policy that is failing, which the operator still needs for a compensation.
+/// A rollback clears the report of faults, which the operator may still need for a compensation.
 fn faults_text(slot: Slot, before: &SlotView) -> Option<String> {
-    let failure = before.failures.last().filter(|_| !before.faults.is_empty())?;
+    let failure = before.failures.last()?;
     let first = failure.faulty_rounds?.first;
+    let last = failure.round;
     let compensation = failure.compensation_hint(slot);
     Some(format!(
-        "\nnote: the faults of the active policy began in round {first}, and can last until the switch{compensation}"
+        "\nnote: the active policy had faults from round {first} to {last}, and can have more until the switch{compensation}"
     ))
 }
 

@@ -151,11 +151,10 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
-    // An operator has accepted one build if it is in use, whatever happened to the others.
-    let is_accepted =
-        |build: &Digest| [row.active, row.rollback_target()].contains(&Some(*build)) && !row.was_rolled_back(*build);
+    // An operator has accepted the previous policy and the active one, whatever happened to their other builds.
     let mut builds = candidate.builds(state);
-    if builds.iter().any(is_accepted) {
+    let has_active_build = row.active.is_some_and(|active| builds.contains(&active) && !row.was_rolled_back(active));
+    if has_active_build || row.rollback_target() == Some(digest) {
         builds = vec![digest];
     }
     if builds.iter().any(|build| row.was_rolled_back(*build)) {
