@@ -1,7 +1,6 @@
 use pingward_sdk::check::Outcome::{self, Failed, Passed, Unknown};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -317,7 +316,7 @@ fn body() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn every_reply_gets_a_verdict_with_a_reason(

@@ -1,7 +1,6 @@
 use pingward_sdk::check::Outcome::{Failed, Passed, Unknown};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -145,7 +144,7 @@ fn the_limit_needs_a_unit() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn no_path_fails_a_server_within_the_limit(

@@ -1,7 +1,6 @@
 use pingward_sdk::check::Outcome::{Failed, Passed};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -39,8 +38,6 @@ fn no_config_exceeds_the_size_of_a_request() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     #[test]
     fn only_the_beginning_of_a_reply_decides(start in "[ab]{0,3}", rest in any::<Vec<u8>>()) {
         let body = [start.as_bytes(), b"-", &rest].concat();

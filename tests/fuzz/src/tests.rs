@@ -1,6 +1,8 @@
-//! Faulty parsers are found, and the report has their input.
+//! Faulty parsers are found, the report has their input, and every run tries the same inputs.
 
 use std::hint::black_box;
+
+use proptest::test_runner::{Config, RngSeed};
 
 use crate::isolate::{Guard, run_in_child};
 
@@ -32,4 +34,11 @@ fn a_parser_that_trusts_a_length_is_reported() {
 #[test]
 fn a_sample_that_is_refused_is_reported() {
     assert!(report(|_| false).contains("a sample is not valid"));
+}
+
+/// Without a fixed seed, a property test can fail for a change that has nothing to do with it.
+#[test]
+fn property_tests_have_a_fixed_seed_by_default() {
+    let seed = Config::default().rng_seed;
+    assert!(matches!(seed, RngSeed::Fixed(_)), "set PROPTEST_RNG_SEED, as .cargo/config.toml does for `cargo test`");
 }

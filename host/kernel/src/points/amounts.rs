@@ -256,7 +256,6 @@ impl Sheet {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
     use crate::{NodeId, Points};
@@ -330,12 +329,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: RngSeed::Fixed(1),
-            failure_persistence: None,
-            ..ProptestConfig::default()
-        })]
-
         #[test]
         fn shares_are_exact_and_leave_less_than_a_unit_each(budget in budgets(), points in points()) {
             let total = points.iter().sum();

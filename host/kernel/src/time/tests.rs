@@ -319,7 +319,7 @@ fn a_restore_with_a_wrong_clock_is_taken_back_too() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: seeds(4, 48, 48), rng_seed: proptest::test_runner::RngSeed::Fixed(5), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(seeds(4, 48, 48)))]
 
     /// The clock of a single super jumps about, and is right at the end.
     #[test]

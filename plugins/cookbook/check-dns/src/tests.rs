@@ -1,7 +1,6 @@
 use pingward_sdk::check::Outcome::{Failed, Passed};
 use pingward_sdk::testing::Trial;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -128,7 +127,7 @@ fn a_bad_config_is_refused_with_its_key() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 1_000, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn every_reply_gets_a_verdict_with_a_reason(

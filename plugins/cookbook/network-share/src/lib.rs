@@ -87,7 +87,6 @@ mod tests {
     use pingward_sdk::Standing;
     use pingward_sdk::testing::{Cluster, describe};
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -107,8 +106,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn a_network_earns_its_full_shares_except_for_rounding(
             groups in prop::collection::vec(0..4_u32, 1..40),

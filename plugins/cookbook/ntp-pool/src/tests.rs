@@ -288,11 +288,17 @@ fn a_bad_config_is_refused_with_the_reason() {
 
 /// The pool's original method: stores all probes, and computes each score from the whole history, with floats.
 mod model {
+    use super::Standing;
+
     /// Time in seconds, and whether there was an answer.
     pub type History = Vec<(u64, bool)>;
 
     pub fn score(history: &History) -> f64 {
         history.iter().fold(0.0, |score, (_, answered)| score * 0.95 + if *answered { 1.0 } else { -5.0 })
+    }
+
+    pub fn standing(score: f64) -> Standing {
+        if score >= 10.0 { Standing::Good } else { Standing::Suspended }
     }
 
     pub fn published(histories: &[History], now: u64) -> Option<f64> {
@@ -348,7 +354,7 @@ proptest! {
 
             observe(&mut cluster, &config, merged, &letters);
 
-            let mut expected = before;
+            let mut expected = [before; 2];
             if !suspect && merged != "?" {
                 for (view, history) in looked.iter().zip(&mut histories) {
                     if *view != 2 {
@@ -357,13 +363,12 @@ proptest! {
                 }
 
                 if let Some(score) = model::published(&histories, now) {
-                    // Rounding down loses at most a millionth per step, 20 in sum. No score was that close to a limit.
-                    prop_assert!((score - 10.0).abs() > 20e-6);
-                    expected = if score >= 10.0 { Standing::Good } else { Standing::Suspended };
+                    // Rounding down loses at most a millionth per step, 20 in sum, which can cross the limit.
+                    expected = [score, score - 20e-6].map(model::standing);
                 }
             }
 
-            prop_assert_eq!(cluster.standing(0), expected);
+            prop_assert!(expected.contains(&cluster.standing(0)), "{:?} is not in {:?}", cluster.standing(0), expected);
             for (history, found) in histories.iter().zip(scores(&cluster)) {
                 let lost = model::score(history) * 1e6 - f64::from(found);
                 prop_assert!((-0.001..=20.0).contains(&lost), "{} lost", lost);

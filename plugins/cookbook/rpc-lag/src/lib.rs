@@ -154,7 +154,6 @@ mod tests {
     use pingward_sdk::check::Outcome::{Failed, Passed, Unknown};
     use pingward_sdk::testing::{Cluster, describe};
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -240,8 +239,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn equal_members_earn_the_same_at_any_speed_of_the_chain(
             rounds in prop::collection::vec((0..=1_000_i64, prop::collection::vec(0..100_i64, 5)), 1..9),
