@@ -301,13 +301,33 @@ fn a_new_build_of_the_same_sources_does_not_undo_a_rollback() {
     let stage = ["policy", "stage", "ban", "rule.wasm", "--policy-config", "ban = 40", "--activate", "--yes"];
     assert_eq!(run_with_leader(&site.folder, &stage).status.code(), Some(1));
 
-    // Once a build is accepted, a rollback can return to it.
     assert_result(apply(&site, &file, &["--accept-warnings"]), 0, &["active from round"]);
-    write_build(&site, "corrected", "c");
-    assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
-    write_build(&site, "first", "d");
-    assert_result(apply(&site, &file, &["--yes"]), 1, &["has rolled this policy back"]);
-    site.run_ok(&["policy", "rollback", "ban"]);
+    write_build(&site, "first", "c");
+    site.run_ok(&stage);
+}
+
+#[test]
+fn the_previous_build_does_not_undo_the_cancellation_of_a_newer_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    wait_for_round(&site.api, 1);
+    let file = BAN.replace("builtin:ban-strikes", "rule.wasm");
+    for (sources, build) in [("first", "a"), ("second", "b")] {
+        write_build(&site, sources, build);
+        assert_result(apply(&site, &file, &["--yes"]), 0, &["active from round"]);
+    }
+
+    site.run_ok(&["cluster", "set", "guardrails.notice_rounds", "100000", "--yes"]);
+    wait_for_rounds(&site.api, 3);
+    write_build(&site, "first", "c");
+    assert_result(apply(&site, &file, &["--yes"]), 0, &["after the notice period"]);
+    assert!(site.run_ok(&["policy", "rollback", "ban"]).contains("cancelled the activation"));
+
+    for build in ["d", "a"] {
+        write_build(&site, "first", build);
+        assert_result(apply(&site, &file, &["--yes"]), 1, &["has rolled this policy back"]);
+    }
+    assert_eq!(run_with_leader(&site.folder, &["policy", "rollback", "ban", "--yes"]).status.code(), Some(1));
 }
 
 #[test]

@@ -151,10 +151,9 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
-    // An operator has accepted the previous policy and the active one, whatever happened to their other builds.
+    // If the same sources decide already, an operator has overruled the rollbacks of their other builds.
     let mut builds = candidate.builds(state);
-    let has_active_build = row.active.is_some_and(|active| builds.contains(&active) && !row.was_rolled_back(active));
-    if has_active_build || row.rollback_target() == Some(digest) {
+    if row.active.is_some_and(|active| builds.contains(&active) && !row.was_rolled_back(active)) {
         builds = vec![digest];
     }
     if builds.iter().any(|build| row.was_rolled_back(*build)) {
