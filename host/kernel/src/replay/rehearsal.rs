@@ -8,7 +8,7 @@ use core::fmt;
 
 use crate::base::format::pluralize;
 use crate::policies::calls::{DecisionInputs, Inputs};
-use crate::policies::interface::{Fault, Judgement, Policy, Reward, Slot, Tariff, presence};
+use crate::policies::interface::{Evaluation, Fault, Judgement, Policy, Reward, Slot, Tariff, presence};
 use crate::round::Report;
 use crate::{Digest, NodeId, Standing, State};
 
@@ -43,8 +43,14 @@ pub enum Concern {
         struck: usize,
         members: usize,
     },
+    /// It strikes most members although they are up, and a fault hides whether it would exclude them.
+    FailsAfterStrikes(Fault),
     Fails(Fault),
 }
+
+/// A call has ended with a fault, such as a timeout, that may come from this machine and not from the policy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NoAnswer;
 
 impl Rehearsal {
     /// `order` has the keys of the report's members. `None` without members, or if the policy decides no rounds.
@@ -60,9 +66,9 @@ impl Rehearsal {
         Self::of_report(state, policy, &Report::default(), &[])
     }
 
-    /// The tariff that a reward policy would request.
-    pub fn tariff(&self, policy: &dyn Policy) -> Result<Tariff, Fault> {
-        Ok(self.inputs.reward(policy).result?.tariff)
+    /// The tariff that a reward policy would request. `None` if it fails, which leaves the tariff as it is.
+    pub fn tariff(&self, policy: &dyn Policy) -> Result<Option<Tariff>, NoAnswer> {
+        Ok(answer(self.inputs.reward(policy))?.ok().map(|reward| reward.tariff))
     }
 
     fn of_report(state: &State, policy: Digest, report: &Report, order: &[NodeId]) -> Option<Self> {
@@ -82,33 +88,31 @@ impl Rehearsal {
         DecisionInputs::gather(&copy, report, Vec::new(), now_ms).inputs(row.slot).map(|inputs| Self { inputs })
     }
 
-    pub fn run(&self, policy: &dyn Policy) -> Option<Concern> {
-        let result = if self.inputs.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) };
-        match result {
-            Ok(concern) => concern,
-            Err(fault) if fault.kind.is_deterministic() => Some(Concern::Fails(fault)),
-            // Any other fault, such as a timeout, may come from this machine and not from the policy.
-            Err(_) => None,
-        }
+    pub fn run(&self, policy: &dyn Policy) -> Result<Option<Concern>, NoAnswer> {
+        if self.inputs.slot == Slot::Ban { self.judge(policy) } else { self.pay(policy) }
     }
 
-    fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
+    fn judge(&self, policy: &dyn Policy) -> Result<Option<Concern>, NoAnswer> {
+        let judgement = match answer(self.inputs.judge(policy))? {
+            Ok(judgement) => judgement,
+            Err(fault) => return Ok(Some(Concern::Fails(fault))),
+        };
+
         let members = &self.inputs.members;
-        let judgement = self.inputs.judge(policy).result?;
         let excluded = count_excluded(&judgement.standing);
         let excluded_before = count_excluded(&members.standing);
         if excluded * 2 > members.len() && excluded > excluded_before {
             return Ok(Some(Concern::ExcludesMost { excluded, members: members.len() }));
         }
-        Ok(self.after_many_strikes(policy, &judgement))
+        self.after_many_strikes(policy, &judgement)
     }
 
     /// A policy with a limit of strikes excludes nobody in its first round. So each member that it has struck although the
     /// member is up gets many strikes, as if the round had been repeated, and is judged again.
-    fn after_many_strikes(&self, policy: &dyn Policy, first: &Judgement) -> Option<Concern> {
+    fn after_many_strikes(&self, policy: &dyn Policy, first: &Judgement) -> Result<Option<Concern>, NoAnswer> {
         // A memory may already have this round, and then makes a repeated one look like a node that is stuck.
         if self.inputs.memory.iter().any(|byte| *byte != 0) {
-            return None;
+            return Ok(None);
         }
 
         let mut later = self.inputs.clone();
@@ -122,22 +126,27 @@ impl Rehearsal {
         }
         let members = members.len();
         if struck.len() * 2 <= members {
-            return None;
+            return Ok(None);
         }
 
-        // No member may ever get this many strikes, so a fault is no evidence.
-        let standings = later.judge(policy).result.ok()?.standing;
+        let standings = match answer(later.judge(policy))? {
+            Ok(judgement) => judgement.standing,
+            Err(fault) => return Ok(Some(Concern::FailsAfterStrikes(fault))),
+        };
         let struck = struck.iter().filter(|at| standings.get(**at).copied().is_some_and(is_excluded)).count();
-        if struck * 2 > members { Some(Concern::StrikesMost { struck, members }) } else { None }
+        Ok((struck * 2 > members).then_some(Concern::StrikesMost { struck, members }))
     }
 
-    fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, Fault> {
+    fn pay(&self, policy: &dyn Policy) -> Result<Option<Concern>, NoAnswer> {
+        let reward = match answer(self.inputs.reward(policy))? {
+            Ok(reward) => reward,
+            Err(fault) => return Ok(Some(Concern::Fails(fault))),
+        };
+
         let members = &self.inputs.members;
         let rows = members.presence.iter().zip(&members.standing);
         let is_payable: Vec<bool> =
             rows.map(|(seen, standing)| *seen == presence::UP && !is_excluded(*standing)).collect();
-
-        let reward = self.inputs.reward(policy).result?;
         if pays_anyone(&reward, &is_payable) || self.saves_up(&reward, &is_payable) {
             return Ok(None);
         }
@@ -148,7 +157,7 @@ impl Rehearsal {
         pay_day.round.now_ms = PAY_DAY_MS;
         // A fault here is not reported, because concerns are about the last round. The simulated rounds have a pay day
         // too, and report that fault.
-        if pay_day.reward(policy).result.is_ok_and(|reward| pays_anyone(&reward, &is_payable)) {
+        if answer(pay_day.reward(policy))?.is_ok_and(|reward| pays_anyone(&reward, &is_payable)) {
             return Ok(None);
         }
 
@@ -163,6 +172,14 @@ impl Rehearsal {
 
         let rows = self.inputs.memory.chunks(row_bytes).zip(reward.memory.chunks(row_bytes));
         rows.zip(is_payable).any(|((before, after), is_payable)| *is_payable && before != after)
+    }
+}
+
+/// The result of a call, or the fault that the same call would have on any machine.
+fn answer<T>(evaluation: Evaluation<T>) -> Result<Result<T, Fault>, NoAnswer> {
+    match evaluation.result {
+        Err(fault) if !fault.kind.is_deterministic() => Err(NoAnswer),
+        result => Ok(result),
     }
 }
 
@@ -203,6 +220,11 @@ impl fmt::Display for Concern {
                  its conditions; a dry run shows whom it would exclude",
                 pluralize(members, "node", "nodes")
             ),
+            Self::FailsAfterStrikes(fault) => write!(
+                f,
+                "give a strike to most nodes although they were up. Whether it would exclude them is unknown, because it \
+                 fails for nodes with {MANY_STRIKES} strikes: {fault}. Check its conditions"
+            ),
             Self::Fails(fault) => write!(f, "fail: {fault}. Correct the policy or its config before you activate it"),
         }
     }
@@ -210,15 +232,17 @@ impl fmt::Display for Concern {
 
 #[cfg(test)]
 mod tests {
+    use core::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
-    use crate::policies::interface::{Call, Description, Evaluation};
+    use crate::policies::interface::{Call, Description, FaultKind};
     use crate::round::cause;
     use crate::testing::NativePolicy;
     use crate::transcripts::world::{SimulatedRound, World, node, policy};
     use crate::{Command, Settings};
 
     fn concern(name: &str, down: &[&str], causes: u8) -> Option<Concern> {
-        rehearsal(name, down, causes).run(&NativePolicy::parse(name))
+        rehearsal(name, down, causes).run(&NativePolicy::parse(name)).unwrap()
     }
 
     fn rehearsal(name: &str, down: &[&str], causes: u8) -> Rehearsal {
@@ -272,9 +296,63 @@ mod tests {
         }
     }
 
+    /// Fails in one of its calls, which are counted from 0.
+    struct FailsOnce<P> {
+        policy: P,
+        calls: AtomicUsize,
+        failing_call: usize,
+        kind: FaultKind,
+    }
+
+    impl<P> FailsOnce<P> {
+        fn new(policy: P, failing_call: usize, kind: FaultKind) -> Self {
+            Self { policy, calls: AtomicUsize::new(0), failing_call, kind }
+        }
+
+        fn spoil<T>(&self, evaluation: Evaluation<T>) -> Evaluation<T> {
+            let fails = self.calls.fetch_add(1, Ordering::Relaxed) == self.failing_call;
+            if fails { Evaluation::native(Err(Fault::new(self.kind, "spoilt"))) } else { evaluation }
+        }
+    }
+
+    impl<P: Policy> Policy for FailsOnce<P> {
+        fn description(&self) -> &Description {
+            self.policy.description()
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            self.spoil(self.policy.judge(call))
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            self.spoil(self.policy.reward(call))
+        }
+    }
+
+    #[test]
+    fn a_timeout_in_any_call_is_no_result() {
+        for call in [0, 1] {
+            let ban = FailsOnce::new(Inverted(NativePolicy::parse("row:40")), call, FaultKind::Deadline);
+            assert_eq!(rehearsal("row:40", &[], 0).run(&ban), Err(NoAnswer));
+
+            let reward = FailsOnce::new(MidnightPay(NativePolicy::parse("flat:1")), call, FaultKind::Deadline);
+            assert_eq!(rehearsal("flat:1", &[], 0).run(&reward), Err(NoAnswer));
+        }
+
+        let reward = FailsOnce::new(NativePolicy::parse("flat:1"), 0, FaultKind::Deadline);
+        assert_eq!(rehearsal("flat:1", &[], 0).tariff(&reward), Err(NoAnswer));
+    }
+
+    #[test]
+    fn a_fault_does_not_hide_strikes_for_most_members() {
+        let ban = FailsOnce::new(Inverted(NativePolicy::parse("row:40")), 1, FaultKind::Trap);
+        let concern = rehearsal("row:40", &[], 0).run(&ban);
+        assert_eq!(concern, Ok(Some(Concern::FailsAfterStrikes(Fault::new(FaultKind::Trap, "spoilt")))));
+    }
+
     #[test]
     fn strikes_for_most_members_are_a_concern_only_if_these_are_up() {
-        let inverted = |down| rehearsal("row:40", down, 0).run(&Inverted(NativePolicy::parse("row:40")));
+        let inverted = |down| rehearsal("row:40", down, 0).run(&Inverted(NativePolicy::parse("row:40"))).unwrap();
         assert_eq!(inverted(&["A"]), Some(Concern::StrikesMost { struck: 3, members: 4 }));
         assert_eq!(inverted(&["A", "B"]), None);
         assert_eq!(concern("row:40", &["A", "B", "C"], 0), None);
@@ -286,7 +364,7 @@ mod tests {
         // The sample pay day is no multiple of 11 rounds, so only the memory shows that this policy will pay.
         assert_eq!(concern("credit:11", &["A"], 0), None);
         assert_eq!(concern("credit:11", &["A", "B", "C", "D"], 0), Some(Concern::PaysNobody { payable: 0 }));
-        assert_eq!(rehearsal("flat:1", &[], 0).run(&MidnightPay(NativePolicy::parse("flat:1"))), None);
+        assert_eq!(rehearsal("flat:1", &[], 0).run(&MidnightPay(NativePolicy::parse("flat:1"))), Ok(None));
     }
 
     #[test]

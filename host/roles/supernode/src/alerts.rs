@@ -370,7 +370,8 @@ impl Alerts {
         if is_suspect && let Ok(Some(record)) = self.store.round(round) { record.guard_result.causes } else { 0 }
     }
 
-    /// The records of the rounds with recent faults, without their columns. An alert does without one that cannot be read.
+    /// The records of the rounds with recent faults, without their columns. One that cannot be read is skipped, so
+    /// that the alert still appears. The command in its hint then shows the error.
     fn faulty_rounds(&self) -> Vec<RoundRecord> {
         let rounds = self.group.read(decisions::rounds_of_faults).into_iter();
         let pages = rounds.filter_map(|round| self.store.rounds(Some(Seek::Before(round.next())), 1).ok());

@@ -363,7 +363,8 @@ proptest! {
                 }
 
                 if let Some(score) = model::published(&histories, now) {
-                    // Rounding down loses at most a millionth per step, 20 in sum, which can cross the limit.
+                    // Rounding down loses at most a millionth per step, 20 in sum. So the policy's score can be
+                    // below 10 while the exact score is not.
                     expected = [score, score - 20e-6].map(model::standing);
                 }
             }

@@ -347,10 +347,10 @@ fn faults_text(slot: Slot, before: &SlotView) -> Option<String> {
     let failure = before.failures.last()?;
     let first = failure.faulty_rounds?.first;
     let last = failure.round;
+    let faults =
+        if first == last { format!("a fault in round {last}") } else { format!("faults from round {first} to {last}") };
     let compensation = failure.compensation_hint(slot);
-    Some(format!(
-        "\nnote: the active policy had faults from round {first} to {last}, and can have more until the switch{compensation}"
-    ))
+    Some(format!("\nnote: the active policy had {faults}, and can have more until the switch{compensation}"))
 }
 
 /// Describes the effect of a rollback. `before` is the slot before the request.

@@ -279,9 +279,10 @@ impl SyntheticRehearsal<'_> {
             inputs.round.now_ms = PAY_DAY_MS.saturating_sub(remaining * interval_ms);
             inputs.round.seed = Digest::of(&round.to_le_bytes());
 
-            *tried += 1;
             match self.decide(&mut inputs) {
+                Ok(_) => *tried += 1,
                 Err(fault) if fault.kind.is_deterministic() => {
+                    *tried += 1;
                     return Some(RehearsalFault {
                         fault,
                         rounds: round,
@@ -290,8 +291,8 @@ impl SyntheticRehearsal<'_> {
                         scenario: Scenario::Healthy,
                     });
                 }
-                // A timeout may come from this machine. As in a cluster, the memory stays.
-                Ok(_) | Err(_) => {}
+                // A timeout may come from this machine. The round does not count, so the run proves no period.
+                Err(_) => {}
             }
 
             inputs.members.age.iter_mut().for_each(|age| *age += 1);
@@ -397,6 +398,38 @@ mod tests {
 
     fn run(classes: &[u32], points_member: u64, time: Duration) -> Option<String> {
         rehearse(classes, points_member, time).fault.map(|fault| fault.to_string())
+    }
+
+    /// Misses the deadline at midnight.
+    struct SlowPayDay(DailyPay);
+
+    impl Policy for SlowPayDay {
+        fn description(&self) -> &Description {
+            self.0.description()
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            let is_pay_day = call.round.now_ms.is_multiple_of(86_400_000);
+            if is_pay_day {
+                Evaluation::native(Err(Fault::new(FaultKind::Deadline, "late")))
+            } else {
+                self.0.reward(call)
+            }
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            self.0.judge(call)
+        }
+    }
+
+    #[test]
+    fn a_pay_day_that_times_out_proves_no_period() {
+        let policy = SlowPayDay(DailyPay(Description { memory_bytes: 4, ..Description::default() }));
+        let settings = Settings::default();
+        let rehearsal =
+            SyntheticRehearsal { slot: Slot::Reward, policy: &policy, config: "{}", settings: &settings, classes: &[] };
+        let result = rehearsal.run(Duration::from_hours(1));
+        assert_eq!((result.fault, result.pay_period_ms), (None, Some(0)));
     }
 
     /// Bans at the fifth strike, or fails there.

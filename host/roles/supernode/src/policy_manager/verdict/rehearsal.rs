@@ -9,7 +9,7 @@ use kernel::policies::PolicyRow;
 use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
 use kernel::records::fee::FeeChange;
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
-use kernel::replay::rehearsal::{Concern, Rehearsal};
+use kernel::replay::rehearsal::{Concern, NoAnswer, Rehearsal};
 use kernel::{Command, Digest, RoundId, State};
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use store::{Store, StoreError};
@@ -118,47 +118,50 @@ impl Rounds {
         let mut concerns =
             Vec::from_iter(fault.map(|fault| PolicyConcern::new(ConcernKind::Faults, fault.to_string())));
         concerns.extend(found);
-        let mut others = Vec::from_iter(self.fee_change(policy).map(|change| change.to_string()));
-        others.extend(self.state.unreadable_numbers(&self.digest).iter().map(ToString::to_string));
-        concerns.extend(others.into_iter().map(|text| PolicyConcern::new(ConcernKind::Other, text)));
+        match with_attempts(|| self.fee_change(policy)) {
+            Ok(change) => concerns.extend(change.map(|it| PolicyConcern::new(ConcernKind::Other, it.to_string()))),
+            Err(NoAnswer) => concerns.push(timed_out()),
+        }
+        concerns.dedup();
+
+        let unreadable = self.state.unreadable_numbers(&self.digest);
+        concerns.extend(unreadable.iter().map(|number| PolicyConcern::new(ConcernKind::Other, number.to_string())));
 
         let past_rounds = Some(self.last_round.is_some().into());
         (concerns, Rehearsed { simulated_rounds: Some(rounds), past_rounds, reached_ban, pay_period_ms, records: None })
     }
 
     /// What a reward policy would do to the fee for records.
-    fn fee_change(&self, policy: &dyn Policy) -> Option<FeeChange> {
+    fn fee_change(&self, policy: &dyn Policy) -> Result<Option<FeeChange>, NoAnswer> {
         if self.slot != Slot::Reward {
-            return None;
+            return Ok(None);
         }
 
-        let round = self.last_round.clone().or_else(|| Rehearsal::without_observations(&self.state, self.digest))?;
-        // A fault leaves the fee as it is, and is a concern of its own.
-        let requested = round.tariff(policy).ok()?;
-        FeeChange::between(&self.state.meta.tariff, &requested, &self.state.meta.settings)
+        let round = self.last_round.clone().or_else(|| Rehearsal::without_observations(&self.state, self.digest));
+        let Some(round) = round else { return Ok(None) };
+        let meta = &self.state.meta;
+        Ok(round.tariff(policy)?.and_then(|requested| FeeChange::between(&meta.tariff, &requested, &meta.settings)))
     }
 }
 
 fn run_last_round(round: &Rehearsal, policy: &dyn Policy) -> Option<PolicyConcern> {
-    for _ in 0..ATTEMPTS {
-        let watched = WatchedPolicy::new(policy);
-        let Some(concern) = round.run(&watched) else {
-            if watched.has_answered.load(Ordering::Relaxed) {
-                return None;
-            }
-            continue;
-        };
+    let concern = match with_attempts(|| round.run(policy)) {
+        Ok(concern) => concern?,
+        Err(NoAnswer) => return Some(timed_out()),
+    };
 
-        let kind = match concern {
-            Concern::Fails(_) => ConcernKind::Faults,
-            Concern::ExcludesMost { .. } | Concern::StrikesMost { .. } => ConcernKind::ExcludesMost,
-            // A round in which no member could be paid is no evidence against the policy.
-            Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
-            Concern::PaysNobody { .. } => ConcernKind::PaysNobody,
-        };
-        return Some(PolicyConcern::new(kind, concern.to_string()));
-    }
-    Some(timed_out())
+    let kind = match concern {
+        Concern::Fails(_) | Concern::FailsAfterStrikes(_) => ConcernKind::Faults,
+        Concern::ExcludesMost { .. } | Concern::StrikesMost { .. } => ConcernKind::ExcludesMost,
+        // A round in which no member could be paid is no evidence against the policy.
+        Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
+        Concern::PaysNobody { .. } => ConcernKind::PaysNobody,
+    };
+    Some(PolicyConcern::new(kind, concern.to_string()))
+}
+
+fn with_attempts<T>(attempt: impl Fn() -> Result<T, NoAnswer>) -> Result<T, NoAnswer> {
+    (0..ATTEMPTS).find_map(|_| attempt().ok()).ok_or(NoAnswer)
 }
 
 fn timed_out() -> PolicyConcern {
@@ -224,5 +227,66 @@ impl Policy for WatchedPolicy<'_> {
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
         self.note(self.policy.judge(call))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+
+    use kernel::Settings;
+    use kernel::policies::interface::{Fault, FaultKind};
+    use kernel::round::Presence;
+    use kernel::testing;
+
+    use super::*;
+    use crate::test_cluster::{TestCluster, TestPolicy};
+
+    /// `is_late` chooses the calls that miss the deadline. It counts those after the simulated rounds.
+    struct SlowPolicy {
+        policy: TestPolicy,
+        calls: AtomicUsize,
+        is_late: fn(usize) -> bool,
+    }
+
+    impl Policy for SlowPolicy {
+        fn description(&self) -> &Description {
+            self.policy.description()
+        }
+
+        fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
+            let is_simulated = call.round.number > 1_000_000 && self.calls.load(Ordering::Relaxed) == 0;
+            if !is_simulated && (self.is_late)(self.calls.fetch_add(1, Ordering::Relaxed)) {
+                return Evaluation::native(Err(Fault::new(FaultKind::Deadline, "late")));
+            }
+            self.policy.reward(call)
+        }
+
+        fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
+            self.policy.judge(call)
+        }
+    }
+
+    fn kinds(is_late: fn(usize) -> bool) -> Vec<ConcernKind> {
+        let TestCluster { state, mut policy, .. } = TestCluster::new(Settings::default(), 1);
+        policy.is_paying = false;
+
+        let digest = state.slot(Slot::Reward).row.active.unwrap();
+        let last_round = Rehearsal::gather(&state, digest, &testing::report(&state, |_| Presence::Up), &state.queue);
+        let rounds = Rounds { slot: Slot::Reward, digest, state, last_round };
+
+        let slow = SlowPolicy { policy, calls: AtomicUsize::new(0), is_late };
+        rounds.run(&slow, "{}").0.iter().map(|concern| concern.kind.known().unwrap()).collect()
+    }
+
+    #[test]
+    fn a_timeout_is_tried_again_and_hides_no_concern() {
+        use ConcernKind::{NoResult, PaysNobody};
+
+        assert_eq!(kinds(|_| false), [PaysNobody]);
+        assert_eq!(kinds(|call| call < 2), [PaysNobody]);
+        assert_eq!(kinds(|_| true), [NoResult]);
+        // The last round takes two calls, and the next ones ask for the fee.
+        assert_eq!(kinds(|call| call >= 2), [PaysNobody, NoResult]);
     }
 }
