@@ -327,7 +327,9 @@ fn the_previous_build_does_not_undo_the_cancellation_of_a_newer_one() {
         write_build(&site, "first", build);
         assert_result(apply(&site, &file, &["--yes"]), 1, &["has rolled this policy back"]);
     }
-    assert_eq!(run_with_leader(&site.folder, &["policy", "rollback", "ban", "--yes"]).status.code(), Some(1));
+    let rollback = run_with_leader(&site.folder, &["policy", "rollback", "ban", "--yes"]);
+    let result = (rollback.status.code().unwrap(), String::from_utf8(rollback.stderr).unwrap());
+    assert_result(result, 1, &["has rolled this policy back as its other build sha256:"]);
 }
 
 #[test]

@@ -371,7 +371,7 @@ impl Alerts {
     }
 
     /// The records of the rounds with recent faults, without their columns. One that cannot be read is skipped, so
-    /// that the alert still appears. The command in its hint then shows the error.
+    /// that the alert still appears. `policy list`, which its hint advises, reports the failed read.
     fn faulty_rounds(&self) -> Vec<RoundRecord> {
         let rounds = self.group.read(decisions::rounds_of_faults).into_iter();
         let pages = rounds.filter_map(|round| self.store.rounds(Some(Seek::Before(round.next())), 1).ok());

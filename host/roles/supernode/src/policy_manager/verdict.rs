@@ -151,14 +151,17 @@ fn concerns_of_slot(state: &State, candidate: &Candidate) -> Vec<PolicyConcern> 
         concerns.push(PolicyConcern::new(ConcernKind::Other, text));
     }
 
-    // If the same sources decide already, an operator has overruled the rollbacks of their other builds.
+    // If the active policy has the same sources, an operator has overruled the rollbacks of their other builds.
     let mut builds = candidate.builds(state);
     if row.active.is_some_and(|active| builds.contains(&active) && !row.was_rolled_back(active)) {
         builds = vec![digest];
     }
-    if builds.iter().any(|build| row.was_rolled_back(*build)) {
-        let text = "an operator has rolled this policy back, and `pingward changes` has the reason. Correct the policy, or \
-                    revert the file that names it. If the rollback was the mistake, accept this concern";
+    if let Some(build) = builds.iter().find(|build| row.was_rolled_back(**build)) {
+        let other_build = if *build == digest { String::new() } else { format!(" as its other build {build}") };
+        let text = format!(
+            "an operator has rolled this policy back{other_build}, and `pingward changes` has the reason. Correct the \
+             policy, or revert the file that names it. If the rollback was the mistake, accept this concern"
+        );
         concerns.push(PolicyConcern::new(ConcernKind::RolledBack, text));
     }
     if let Some(failure) =

@@ -18,7 +18,7 @@ use super::Assessment;
 use crate::group::Group;
 use crate::round_keys::RoundKeys;
 
-/// A timeout may come from a busy machine, so the last round is tried this often.
+/// A timeout may come from a busy machine, so a call is tried this often.
 const ATTEMPTS: usize = 3;
 
 /// A suspect round says little about a policy, so the rehearsal looks this many rounds back for another.
@@ -97,33 +97,37 @@ impl Rounds {
     fn run(&self, policy: &dyn Policy, config: &str) -> (Vec<PolicyConcern>, Rehearsed) {
         let settings = self.state.call_settings();
         let classes: Vec<u32> = self.state.queued().map(|(_, member)| member.profile.class).collect();
-        let watched = WatchedPolicy::new(policy);
+        let patient = PatientPolicy::new(policy);
         let synthetic =
-            SyntheticRehearsal { slot: self.slot, policy: &watched, config, settings: &settings, classes: &classes };
+            SyntheticRehearsal { slot: self.slot, policy: &patient, config, settings: &settings, classes: &classes };
         let RehearsalResult { fault, rounds, reached_ban, pay_period_ms } = synthetic.run(REHEARSAL_TIME);
 
-        let found = match &self.last_round {
-            Some(round) => run_last_round(round, policy),
-            None if !classes.is_empty() => {
-                let text =
-                    "the policy was not tried on your nodes, because no recent round has trusted results for them";
-                Some(PolicyConcern::new(ConcernKind::NoResult, text))
-            }
-            None if watched.has_answered.load(Ordering::Relaxed) => None,
-            None => Some(timed_out()),
-        };
-        // If both runs fail, only the synthetic run's fault is shown, because it has more detail.
-        let found = found.filter(|found| fault.is_none() || found.kind != ConcernKind::Faults);
+        // An error means a timeout, which `patient` notes for all calls.
+        let found = self.last_round.as_ref().map_or(Ok(None), |round| round.run(&patient));
+        let fee_change = self.fee_change(&patient);
 
         let mut concerns =
-            Vec::from_iter(fault.map(|fault| PolicyConcern::new(ConcernKind::Faults, fault.to_string())));
-        concerns.extend(found);
-        match with_attempts(|| self.fee_change(policy)) {
-            Ok(change) => concerns.extend(change.map(|it| PolicyConcern::new(ConcernKind::Other, it.to_string()))),
-            Err(NoAnswer) => concerns.push(timed_out()),
+            Vec::from_iter(fault.as_ref().map(|it| PolicyConcern::new(ConcernKind::Faults, it.to_string())));
+        // If both runs fail, only the synthetic run's fault is shown, because it has more detail.
+        if let Ok(Some(found)) = found
+            && !(fault.is_some() && matches!(found, Concern::Fails(_)))
+        {
+            concerns.push(PolicyConcern::new(kind_of(&found), found.to_string()));
         }
-        concerns.dedup();
 
+        if self.last_round.is_none() && !classes.is_empty() {
+            let text = "the policy was not tried on your nodes, because no recent round has trusted results for them";
+            concerns.push(PolicyConcern::new(ConcernKind::NoResult, text));
+        }
+        if patient.has_timed_out.load(Ordering::Relaxed) {
+            let text = "the rehearsal is incomplete, because the policy did not answer within \
+                        policy_limits.deadline_ms. The policy is too slow, or this super is busy";
+            concerns.push(PolicyConcern::new(ConcernKind::NoResult, text));
+        }
+
+        if let Ok(Some(change)) = fee_change {
+            concerns.push(PolicyConcern::new(ConcernKind::Other, change.to_string()));
+        }
         let unreadable = self.state.unreadable_numbers(&self.digest);
         concerns.extend(unreadable.iter().map(|number| PolicyConcern::new(ConcernKind::Other, number.to_string())));
 
@@ -144,30 +148,16 @@ impl Rounds {
     }
 }
 
-fn run_last_round(round: &Rehearsal, policy: &dyn Policy) -> Option<PolicyConcern> {
-    let concern = match with_attempts(|| round.run(policy)) {
-        Ok(concern) => concern?,
-        Err(NoAnswer) => return Some(timed_out()),
-    };
-
-    let kind = match concern {
-        Concern::Fails(_) | Concern::FailsAfterStrikes(_) => ConcernKind::Faults,
-        Concern::ExcludesMost { .. } | Concern::StrikesMost { .. } => ConcernKind::ExcludesMost,
+const fn kind_of(concern: &Concern) -> ConcernKind {
+    match concern {
+        Concern::Fails(_) => ConcernKind::Faults,
+        Concern::ExcludesMost { .. } | Concern::StrikesMost { .. } | Concern::FailsAfterStrikes(_) => {
+            ConcernKind::ExcludesMost
+        }
         // A round in which no member could be paid is no evidence against the policy.
         Concern::PaysNobody { payable: 0 } => ConcernKind::NoResult,
         Concern::PaysNobody { .. } => ConcernKind::PaysNobody,
-    };
-    Some(PolicyConcern::new(kind, concern.to_string()))
-}
-
-fn with_attempts<T>(attempt: impl Fn() -> Result<T, NoAnswer>) -> Result<T, NoAnswer> {
-    (0..ATTEMPTS).find_map(|_| attempt().ok()).ok_or(NoAnswer)
-}
-
-fn timed_out() -> PolicyConcern {
-    let text = "the rehearsal has no result, because the policy did not answer within policy_limits.deadline_ms. The \
-                policy is too slow, or this super is busy";
-    PolicyConcern::new(ConcernKind::NoResult, text)
+    }
 }
 
 /// Runs a signing policy on the latest signed records, with the validators' limits.
@@ -197,36 +187,44 @@ fn run_on_records(
     (concerns.collect(), Rehearsed { records: Some(tried), ..Rehearsed::default() })
 }
 
-/// Notes what the calls of a run have returned. A run that finds nothing is a pass only if the policy has answered.
-struct WatchedPolicy<'a> {
+/// Repeats a call that times out. A run that finds nothing is a pass only if every call has got an answer.
+struct PatientPolicy<'a> {
     policy: &'a dyn Policy,
-    /// Whether any call has ended with a result or with a deterministic fault.
-    has_answered: AtomicBool,
+    /// Whether all attempts of some call have timed out. No further call is repeated then.
+    has_timed_out: AtomicBool,
 }
 
-impl<'a> WatchedPolicy<'a> {
+impl<'a> PatientPolicy<'a> {
     const fn new(policy: &'a dyn Policy) -> Self {
-        Self { policy, has_answered: AtomicBool::new(false) }
+        Self { policy, has_timed_out: AtomicBool::new(false) }
     }
 
-    fn note<T>(&self, evaluation: Evaluation<T>) -> Evaluation<T> {
-        let is_machine_fault = evaluation.result.as_ref().is_err_and(|fault| !fault.kind.is_deterministic());
-        self.has_answered.fetch_or(!is_machine_fault, Ordering::Relaxed);
-        evaluation
+    fn repeat<T>(&self, attempt: impl Fn() -> Evaluation<T>) -> Evaluation<T> {
+        let mut attempts = 0;
+        loop {
+            let evaluation = attempt();
+            attempts += 1;
+
+            let is_late = evaluation.result.as_ref().is_err_and(|fault| !fault.kind.is_deterministic());
+            if !is_late || attempts == ATTEMPTS || self.has_timed_out.load(Ordering::Relaxed) {
+                self.has_timed_out.fetch_or(is_late, Ordering::Relaxed);
+                return evaluation;
+            }
+        }
     }
 }
 
-impl Policy for WatchedPolicy<'_> {
+impl Policy for PatientPolicy<'_> {
     fn description(&self) -> &Description {
         self.policy.description()
     }
 
     fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-        self.note(self.policy.reward(call))
+        self.repeat(|| self.policy.reward(call))
     }
 
     fn judge(&self, call: &Call<'_>) -> Evaluation<Judgement> {
-        self.note(self.policy.judge(call))
+        self.repeat(|| self.policy.judge(call))
     }
 }
 
@@ -236,17 +234,18 @@ mod tests {
 
     use kernel::Settings;
     use kernel::policies::interface::{Fault, FaultKind};
+    use kernel::replay::rehearsal::PAY_DAY_ROUND;
     use kernel::round::Presence;
     use kernel::testing;
 
     use super::*;
     use crate::test_cluster::{TestCluster, TestPolicy};
 
-    /// `is_late` chooses the calls that miss the deadline. It counts those after the simulated rounds.
+    /// `is_late` gets the number of the round and of the call, and says whether the call misses the deadline.
     struct SlowPolicy {
         policy: TestPolicy,
         calls: AtomicUsize,
-        is_late: fn(usize) -> bool,
+        is_late: fn(u64, usize) -> bool,
     }
 
     impl Policy for SlowPolicy {
@@ -255,8 +254,7 @@ mod tests {
         }
 
         fn reward(&self, call: &Call<'_>) -> Evaluation<Reward> {
-            let is_simulated = call.round.number > 1_000_000 && self.calls.load(Ordering::Relaxed) == 0;
-            if !is_simulated && (self.is_late)(self.calls.fetch_add(1, Ordering::Relaxed)) {
+            if (self.is_late)(call.round.number, self.calls.fetch_add(1, Ordering::Relaxed)) {
                 return Evaluation::native(Err(Fault::new(FaultKind::Deadline, "late")));
             }
             self.policy.reward(call)
@@ -267,9 +265,9 @@ mod tests {
         }
     }
 
-    fn kinds(is_late: fn(usize) -> bool) -> Vec<ConcernKind> {
+    fn kinds(is_paying: bool, is_late: fn(u64, usize) -> bool) -> Vec<ConcernKind> {
         let TestCluster { state, mut policy, .. } = TestCluster::new(Settings::default(), 1);
-        policy.is_paying = false;
+        policy.is_paying = is_paying;
 
         let digest = state.slot(Slot::Reward).row.active.unwrap();
         let last_round = Rehearsal::gather(&state, digest, &testing::report(&state, |_| Presence::Up), &state.queue);
@@ -280,13 +278,16 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_is_tried_again_and_hides_no_concern() {
-        use ConcernKind::{NoResult, PaysNobody};
+    fn a_call_that_times_out_is_repeated() {
+        assert!(kinds(true, |_, call| call % 3 != 2).is_empty());
+        assert_eq!(kinds(false, |_, call| call % 3 != 2), [ConcernKind::PaysNobody]);
+    }
 
-        assert_eq!(kinds(|_| false), [PaysNobody]);
-        assert_eq!(kinds(|call| call < 2), [PaysNobody]);
-        assert_eq!(kinds(|_| true), [NoResult]);
-        // The last round takes two calls, and the next ones ask for the fee.
-        assert_eq!(kinds(|call| call >= 2), [PaysNobody, NoResult]);
+    #[test]
+    fn any_call_without_an_answer_is_a_concern_and_hides_no_other() {
+        assert_eq!(kinds(true, |_, _| true), [ConcernKind::NoResult]);
+        assert_eq!(kinds(true, |round, _| round == PAY_DAY_ROUND), [ConcernKind::NoResult]);
+        assert_eq!(kinds(true, |round, _| round < 10), [ConcernKind::NoResult]);
+        assert_eq!(kinds(false, |_, call| call < 3), [ConcernKind::PaysNobody, ConcernKind::NoResult]);
     }
 }
