@@ -24,6 +24,7 @@ mod incident;
 mod inputs;
 mod keys;
 mod label_table;
+mod last_copy;
 mod ledger;
 mod list_labels;
 mod lists;
@@ -91,6 +92,7 @@ pub use inputs::{FaultSaid, InputRow, InputsView, JudgedView, PaidView, RowAnswe
 use kernel::{AuthMethod, Ip, NodeId, RoundId, State};
 pub use keys::{FormerKey, KeyView, Keys, Ownership, TermsView, successor};
 pub use label_table::{LabelChangeView, LabelRowBody, LabelTableBody, LabelValue, LabelsSet};
+pub use last_copy::{back_up_first, records_file_gone_hint};
 pub use ledger::{AccountView, Entries, EntryView, Paid, RewardView, Rewards, TransferDone};
 pub use list_labels::ListLabelChange;
 pub use lists::{

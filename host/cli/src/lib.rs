@@ -9,7 +9,6 @@ mod allocator;
 mod commands;
 pub mod demo;
 mod list_file;
-mod progress_bar;
 #[cfg(test)]
 mod testing;
 mod trace;

@@ -39,6 +39,7 @@ pub mod options;
 mod orphans;
 pub mod owner;
 pub mod program;
+pub mod progress;
 pub mod read;
 pub mod records;
 pub mod renaming;

@@ -1,5 +1,6 @@
 //! Commands for records and statements, and for the validators that sign them.
 
+pub mod backup_contents;
 pub mod backup_copy;
 pub(crate) mod budget;
 mod import;

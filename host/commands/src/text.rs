@@ -157,7 +157,7 @@ pub fn note(text: &str) {
 /// Writes complete lines to standard error.
 pub fn write_note(text: &str) {
     // If standard error is closed, the error cannot be shown anywhere.
-    let _ = std::io::stderr().lock().write_all(plain::lines(text).as_bytes());
+    let _ = crate::progress::hidden(|| std::io::stderr().lock().write_all(plain::lines(text).as_bytes()));
 }
 
 /// Names and their values, one pair per line.

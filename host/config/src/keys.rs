@@ -310,4 +310,8 @@ keys! {
     "history.statements_max_bytes" = 1_073_741_824, SUPER,
         STATEMENT_BYTES: u64 = number(1 << 20, 1 << 50), field statement_bytes,
         "disk space for entries of accounts whose rounds are deleted, bytes; the oldest are deleted first";
+
+    "backup.max_age_hours" = 0, SUPER, BACKUP_HOURS: u64 = number(0, 87_600), field backup_max_age_hours,
+        "raise the alert `backup_old` if the cluster's last complete backup is older than this, or if it has none; \
+         0 = never";
 }

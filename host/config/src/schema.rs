@@ -221,6 +221,7 @@ pub const SECTIONS: &[(&str, &str)] = &[
     ("notify", "hooks for notifications: a follower or validator reports on itself, the leading super on all members"),
     ("rest", "the REST interface: what it shows, and the web pages and proxies that use it"),
     ("history", "how much history is stored"),
+    ("backup", "when a missing backup raises an alert"),
 ];
 
 #[cfg(test)]

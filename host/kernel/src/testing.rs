@@ -19,8 +19,10 @@ use crate::{
 };
 
 mod native_policy;
+mod sealed;
 
 pub use native_policy::NativePolicy;
+pub use sealed::unsigned_batch;
 
 /// Time after which the requests of this module expire, ms.
 const VALID_MS: u64 = 60_000;

@@ -7,7 +7,7 @@ use kernel::base::envelope::CLAIM_TYPE;
 use net::share::Client;
 use serde_json::json;
 use supernode::group::Disks;
-use supernode::restore::{RestoreOptions, open_backup, restore};
+use supernode::restore::{RestoreOptions, restore};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
@@ -56,7 +56,7 @@ async fn a_restored_cluster_has_the_same_data_and_a_new_incarnation() {
     let file = dir.path().join("lab.backup");
     let bytes = backup(&old).await;
     std::fs::write(&file, &bytes).unwrap();
-    assert_eq!(open_backup(&file).unwrap().cluster().to_string(), name);
+    assert_eq!(store::Backup::open(&file, &()).unwrap().cluster().to_string(), name);
     let config = config(dir.path());
     key(200).save(&config.key_file).unwrap();
 

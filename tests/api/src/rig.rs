@@ -433,6 +433,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
             diverged: Gauge::default(),
             certificate: None,
             hooks: None,
+            backup_max_age_hours: 0,
             followers: streams.clone(),
         }),
         audit_reports: Default::default(),

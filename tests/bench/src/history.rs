@@ -263,7 +263,7 @@ fn backup(dir: &Path, name: &str) -> Result<(u64, Tables)> {
     let output = command.output()?;
     ensure!(output.status.success(), "the backup failed: {}", String::from_utf8_lossy(&output.stderr));
     let store = Store::open(&Disk::memory(), u64::MAX)?;
-    store.restore_backup(&Backup::read(File::open(file)?)?)?;
+    store.restore_backup(&Backup::read(File::open(file)?)?, &())?;
     Ok((store.load()?.meta.settled.0, store.table_usage()?))
 }
 

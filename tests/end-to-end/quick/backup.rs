@@ -98,7 +98,7 @@ fn another_super_restores_a_backup() {
     flipped[1_000] ^= 1;
     std::fs::write(new.folder.join("flipped.backup"), flipped).unwrap();
     let (code, text) = run_err(&new.folder, &["audit", "flipped.backup"]);
-    assert!(code == 1 && text.contains("digest mismatch"), "{code}: {text}");
+    assert!(code == 1 && text.contains("not a complete backup"), "{code}: {text}");
     drop(super_2);
 }
 

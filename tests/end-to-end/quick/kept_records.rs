@@ -1,5 +1,7 @@
 //! Sealed records stay, spread and are found while validators come and go.
 
+mod backup_folders;
+mod backup_inputs;
 mod backups;
 mod imports;
 mod private;

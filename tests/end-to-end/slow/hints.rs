@@ -30,11 +30,13 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         StatementRefused => long::dishonest::a_validator_accepts_a_wrong_round,
         StatementUnchecked => validators::a_validator_with_a_broken_disk_checks_again,
         ValidatorsMissing | RecordsFewCopies => validators::a_lost_validator_is_removed_and_its_records_are_imported,
+        ValidatorFileGone => validators::the_only_validator_keeps_its_records_without_its_file,
+        BackupOld => supers::a_missing_backup_is_made,
         BatchStuck => validators::all_waiting_batches_get_sealed,
         // Their hints name a key of the config, and no command.
         SuperDistant | ValidatorDiskLow => return None,
-        // The drill follows their hints.
-        ValidatorUnreachable | ValidatorFileGone => return None,
+        // The drill follows its hint.
+        ValidatorUnreachable => return None,
         // No command ends it: the owners must repair their nodes.
         LargeOutage => return None,
         // These are about policies, config files, checks, history, credentials and notifications.

@@ -9,6 +9,7 @@
 )]
 
 mod address_filter;
+mod backup_timer;
 mod balancers;
 mod builtins;
 mod compiler;

@@ -162,6 +162,7 @@ actions! {
 
     // The cures of alerts.
     AcceptRecordLoss Any "record accept-loss --reason {text}" "POST /v1/records/accept-loss";
+    BackUpCluster Super "cluster backup {file}" "";
     BackUpOwnState ThisNode "cluster backup {file} --read local" "GET /v1/cluster/backup?read=local";
     ConfirmConcerns Any "policy activate {policy} --accept-warnings" "POST /v1/policies/activate";
     ConfirmTimeJump Any "cluster time confirm" "POST /v1/cluster/time/confirm";

@@ -107,7 +107,7 @@ codes! {
     Internal "internal" 500 "internal error of this node",
         "a bug or a broken disk", "the node's log has the details under the request's id; please report it";
     StoreFailed "store_failed" 500 "the history cannot be read",
-        "the disk failed or a row is damaged", "the node's log has the details; check the disk, then restart the node";
+        "the disk failed or a row is damaged", "the node's log has the details; check the disk, make a backup, then restart the node";
     NoToken "no_token" 401 "this request needs an operator",
         "only operators may use this route, and the request has no token",
         "send `Authorization: Bearer` with an operator's token or the content of data_dir/admin.token, \

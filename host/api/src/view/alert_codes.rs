@@ -88,6 +88,7 @@ alert_codes! {
     StatementRefused = "statement_refused", Cluster;
     StatementUnchecked = "statement_unchecked", Cluster;
     HistoryShort = "history_short", EachSuper;
+    BackupOld = "backup_old", EachSuper;
     CertificateExpiring = "certificate_expiring", EachSuper;
     HookFailing = "hook_failing", EachSuper;
     TokenExpiring = "token_expiring", Cluster;

@@ -25,7 +25,9 @@ fn check_argument(argument: Arg) -> Arg {
 
 fn check(path: PathBuf, takes_stream: bool) -> Result<PathBuf, String> {
     if is_standard(&path) && !takes_stream {
-        return Err("standard input or output is not possible here; name a file or folder".into());
+        return Err("standard input or output is not possible here; name a file or folder, and save or unpack piped \
+                    data into a file first"
+            .into());
     }
 
     check_expanded(&path).map_err(|error| error.to_string())?;

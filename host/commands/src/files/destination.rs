@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use config::paths::FORBIDDEN_HINT;
-use local::files::{PRIVATE, create_draft, follow_links, move_new, move_over, write_draft};
+use local::files::{PRIVATE, create_draft, follow_links, is_disk_full, move_new, move_over, write_draft};
 use serde_json::Value;
 
 use super::{OwnFile, is_standard};
@@ -160,11 +160,17 @@ impl Destination {
     /// Begins to write content that is too large for memory.
     pub fn begin(&self) -> Result<Writer<'_>, Failure> {
         let Target::File(file) = &self.target else {
-            return Ok(Writer { destination: self, file: self.open_stream()?, draft: None, bytes: 0 });
+            return Ok(Writer {
+                destination: self,
+                file: self.open_stream()?,
+                draft: None,
+                bytes: 0,
+                is_disk_full: false,
+            });
         };
 
         let (draft, file) = create_draft(file).map_err(|error| self.failure(&error))?;
-        Ok(Writer { destination: self, file: Some(file), draft: Some(Draft(draft)), bytes: 0 })
+        Ok(Writer { destination: self, file: Some(file), draft: Some(Draft(draft)), bytes: 0, is_disk_full: false })
     }
 
     /// Prints what was written. If the content went to standard output, this goes to standard error.
@@ -184,11 +190,8 @@ impl Destination {
         OpenOptions::new().write(true).open(&self.path).map(Some).map_err(|error| self.failure(&error))
     }
 
-    fn send(&self, stream: &mut Option<File>, bytes: &[u8]) -> Result<(), Failure> {
-        match stream {
-            Some(stream) => stream.write_all(bytes).map_err(|error| self.failure(&error)),
-            None => print_bytes(bytes),
-        }
+    fn send(&self, bytes: &[u8]) -> Result<(), Failure> {
+        self.begin()?.write(bytes)
     }
 
     fn place(&self, draft: &Draft, file: &Path) -> Result<(), Failure> {
@@ -222,7 +225,7 @@ impl Prepared<'_> {
         let destination = self.destination;
         match (&self.draft, &destination.target) {
             (Some(draft), Target::File(file)) => destination.place(draft, file),
-            _ => destination.send(&mut destination.open_stream()?, self.bytes).or_else(Failure::unless_output_closed),
+            _ => destination.send(self.bytes).or_else(Failure::unless_output_closed),
         }
     }
 }
@@ -235,12 +238,30 @@ pub struct Writer<'a> {
     file: Option<File>,
     draft: Option<Draft>,
     bytes: u64,
+    is_disk_full: bool,
 }
 
 impl Writer<'_> {
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.bytes += bytes.len() as u64;
-        self.destination.send(&mut self.file, bytes)
+        let Some(file) = &mut self.file else { return print_bytes(bytes) };
+        file.write_all(bytes).map_err(|error| self.failure(&error))
+    }
+
+    /// Waits until a file is on disk. A network file system may report a full disk only then.
+    pub fn sync(&mut self) -> Result<(), Failure> {
+        let (Some(_), Some(file)) = (&self.draft, &self.file) else { return Ok(()) };
+        file.sync_all().map_err(|error| self.failure(&error))
+    }
+
+    /// Whether a write has failed for lack of space.
+    pub const fn is_disk_full(&self) -> bool {
+        self.is_disk_full
+    }
+
+    fn failure(&mut self, error: &io::Error) -> Failure {
+        self.is_disk_full = is_disk_full(error);
+        self.destination.failure(error)
     }
 
     /// The number of bytes so far.
@@ -259,10 +280,9 @@ impl Writer<'_> {
     }
 
     /// Gives a file another name in the same folder.
-    pub fn commit_as(self, path: &Path) -> Result<(), Failure> {
-        let (Some(draft), Some(file)) = (&self.draft, &self.file) else { return Ok(()) };
-        file.sync_all().map_err(|error| self.destination.failure(&error))?;
-        self.destination.place(draft, path)
+    pub fn commit_as(mut self, path: &Path) -> Result<(), Failure> {
+        self.sync()?;
+        self.draft.as_ref().map_or(Ok(()), |draft| self.destination.place(draft, path))
     }
 }
 

@@ -1,19 +1,19 @@
 //! Copies sealed records from the validators through a super, for `cluster backup`.
 //!
 //! Each batch must have a quorum's signatures by the keys in the backup's own state. A cluster that is restored from that
-//! state therefore accepts it without a keys file.
+//! state therefore accepts it without a keys file. A batch that the state contradicts is refused too.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 use api::directory::{Directory, Signers, ValidatorEntry};
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::records::tenure::ProofScope;
+use kernel::supers::backup::inventory::DueRecords;
 use tokio::time::{Instant, sleep};
 use wire::records::{MESSAGE_BYTES, read_import};
 
@@ -29,21 +29,27 @@ const MAX_PAGE_BYTES: usize = 2 * MESSAGE_BYTES;
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Stores proven batches. `Break` ends the copy, and says why there is no space for them.
-pub type StoreBatches<'a> = dyn FnMut(&[SealedBatch]) -> Result<ControlFlow<String>, Failure> + 'a;
+/// Stores proven batches. An error ends the copy.
+pub type StoreBatches<'a, E> = dyn FnMut(&[SealedBatch]) -> Result<(), E> + 'a;
 
-/// Passes the `wanted` records to `store`, one page at a time. Returns sentences that say why records are left out.
-///
-/// # Errors
-/// Only those of `store`.
-pub async fn copy(
-    api: &ApiClient,
-    directory: &Directory,
-    wanted: RecordSet,
-    store: &mut StoreBatches<'_>,
-) -> Result<Vec<String>, Failure> {
-    let fetch = async |validator: &str, records: &RecordSet| fetch_page(api, validator, records).await;
-    Copier { directory, missing: wanted, causes: BTreeMap::new() }.run(fetch, store).await
+/// Where a backup gets its records, and what its state says about them.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordSource<'a> {
+    pub api: &'a ApiClient,
+    pub directory: &'a Directory,
+    pub due: &'a DueRecords,
+}
+
+impl RecordSource<'_> {
+    /// Passes the `wanted` records to `store`, one page at a time. Returns sentences that say why records are left out.
+    ///
+    /// # Errors
+    /// Only those of `store`.
+    pub async fn copy<E>(self, wanted: RecordSet, store: &mut StoreBatches<'_, E>) -> Result<Vec<String>, E> {
+        let Self { api, directory, due } = self;
+        let fetch = async |validator: &str, records: &RecordSet| fetch_page(api, validator, records).await;
+        Copier { directory, due, missing: wanted, causes: BTreeMap::new() }.run(fetch, store).await
+    }
 }
 
 async fn fetch_page(api: &ApiClient, validator: &str, records: &RecordSet) -> Result<Vec<SealedBatch>, Failure> {
@@ -62,17 +68,18 @@ async fn fetch_page(api: &ApiClient, validator: &str, records: &RecordSet) -> Re
 
 struct Copier<'a> {
     directory: &'a Directory,
+    due: &'a DueRecords,
     missing: RecordSet,
     /// By validator, why its last turn has left records missing.
     causes: BTreeMap<String, String>,
 }
 
 impl Copier<'_> {
-    async fn run(
+    async fn run<E>(
         mut self,
         mut fetch: impl AsyncFnMut(&str, &RecordSet) -> Result<Vec<SealedBatch>, Failure>,
-        store: &mut StoreBatches<'_>,
-    ) -> Result<Vec<String>, Failure> {
+        store: &mut StoreBatches<'_, E>,
+    ) -> Result<Vec<String>, E> {
         let directory = self.directory;
         let mut deadline = Instant::now() + ARRIVAL_TIMEOUT;
 
@@ -84,9 +91,7 @@ impl Copier<'_> {
             let is_last_try = Instant::now() >= deadline;
             let missing_before = self.missing.len();
             for validator in &directory.validators.set {
-                if let ControlFlow::Break(cause) = self.copy_from(validator, &mut fetch, store).await? {
-                    return Ok(vec![cause]);
-                }
+                self.copy_from(validator, &mut fetch, store).await?;
             }
 
             if self.missing.len() < missing_before {
@@ -101,12 +106,12 @@ impl Copier<'_> {
     }
 
     /// Asks one validator for each missing record.
-    async fn copy_from(
+    async fn copy_from<E>(
         &mut self,
         validator: &ValidatorEntry,
         fetch: &mut impl AsyncFnMut(&str, &RecordSet) -> Result<Vec<SealedBatch>, Failure>,
-        store: &mut StoreBatches<'_>,
-    ) -> Result<ControlFlow<String>, Failure> {
+        store: &mut StoreBatches<'_, E>,
+    ) -> Result<(), E> {
         self.set_cause(validator, "it does not store them");
         let mut unanswered = self.missing.clone();
 
@@ -125,13 +130,11 @@ impl Copier<'_> {
             unanswered = unanswered.without(if answered.is_empty() { &asked } else { &answered });
 
             let proven = self.take_proven(validator, page);
-            if !proven.is_empty()
-                && let ControlFlow::Break(cause) = store(&proven)?
-            {
-                return Ok(ControlFlow::Break(cause));
+            if !proven.is_empty() {
+                store(&proven)?;
             }
         }
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     }
 
     /// The batches of a page that are missing and valid. They then no longer count as missing.
@@ -140,7 +143,12 @@ impl Copier<'_> {
         for mut batch in page {
             if let Err(why) = prove(&batch, self.directory) {
                 self.set_cause(validator, &format!("its batch {} is invalid: {why}", batch.number()));
-            } else if batch.sequences().any(|sequence| self.missing.contains(batch.genesis(), sequence)) {
+            } else if self.due.has_sealed(&batch) == Some(false) {
+                self.set_cause(
+                    validator,
+                    &format!("its batch {} is not the one that the supers have sealed", batch.number()),
+                );
+            } else if self.missing.overlaps(batch.genesis(), &batch.sequences()) {
                 self.missing.remove(batch.genesis(), batch.sequences());
                 batch.withhold_refused();
                 proven.push(batch);

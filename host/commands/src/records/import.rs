@@ -2,6 +2,7 @@
 
 mod backup;
 mod batches;
+mod input;
 mod sets;
 mod tally;
 #[cfg(test)]
@@ -15,6 +16,7 @@ use api::view::{ImportedRecords, RecordRange, to_json};
 use batches::Batches;
 use clap::Args;
 use http::Method;
+use input::Input;
 use kernel::records::record_set::RecordSet;
 use serde_json::{Value, json};
 use tally::{Omission, Tally};
@@ -25,17 +27,17 @@ use super::saved::keys::read_signed_keys;
 use super::saved::ranges::sequences_text;
 use crate::client::{ApiClient, is_outcome_unknown};
 use crate::failure::Failure;
-use crate::files::is_standard;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
+use crate::progress::ProgressBar;
 use crate::text::{note, pluralize};
 
 const HINT: &str = "use the output of `pingward record watch --after 0 --once --output json`";
 
 /// Store the records of a backup or an export on a validator or follower
 ///
-/// FILE is a backup of the cluster; one from a folder of backups needs the folder `records` beside it. A cluster
-/// that was restored from that backup needs no --keys.
+/// FILE is a backup of the cluster, as a plain file; one from a folder of backups needs the folder `records` beside it. A
+/// cluster that was restored from that backup needs no --keys.
 ///
 /// FILE can also be the output of `pingward record watch --output json` from any node, also from before a restore. The node checks
 /// each certificate, and stores the records that it lacks. The other nodes copy them from a validator, so import them
@@ -78,27 +80,26 @@ impl Import {
     }
 
     async fn import_records(&self, path: &Path) -> Result<(), Failure> {
-        if path.is_dir() && !is_standard(path) {
-            let hint = "name an export, or one of its files `*.backup`; the newest has the highest number";
-            return Err(Failure::new("this is a folder, and not a backup", hint).at(path.display().to_string()));
-        }
-
+        let input = Input::open(path)?;
         let api = self.connection.node_operator_api()?;
-        let mut file = SavedFile::open(path, HINT)?;
         let keys_failure = match &self.keys {
             Some(keys) => send_keys(&api, keys).await?,
             None => None,
         };
 
-        if backup::is_backup(path) {
-            return Box::pin(backup::import(&api, path, keys_failure, self.connection.output)).await;
-        }
+        let (mut file, bar) = match input {
+            Input::Export(file, bar) => (*file, bar),
+            Input::Backup(found) => {
+                return Box::pin(backup::import(&api, path, &found, keys_failure, self.connection.output)).await;
+            }
+        };
 
         let mut batches = Batches::default();
-        let mut upload = Upload::new(&api);
+        let mut upload = Upload::new(&api, ProgressBar::hidden());
         let read = read_into(&mut file, &mut batches, &mut upload).await;
         // The batches before a failed read are as good as any.
         let ended = upload.send().await.and(read);
+        bar.finish_and_clear();
 
         let stop = ended.err().map(|failure| (upload.unconfirmed_line.unwrap_or(file.line()), failure));
         let outcome = Outcome { file, read: batches.read, tally: upload.tally, keys_failure, stop };

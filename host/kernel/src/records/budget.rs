@@ -48,8 +48,8 @@ impl Budget {
     }
 }
 
-/// The space that records leave free on a disk of this size, also those of a backup.
-pub fn reserve_bytes(size_bytes: u64) -> u64 {
+/// The space that records leave free on a node's disk of this size.
+pub(crate) fn reserve_bytes(size_bytes: u64) -> u64 {
     (size_bytes / RESERVE_DIVISOR).min(MAX_RESERVE_BYTES)
 }
 

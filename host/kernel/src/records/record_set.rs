@@ -35,7 +35,13 @@ impl RecordSet {
     }
 
     pub fn contains(&self, genesis: Genesis, sequence: u64) -> bool {
-        self.ranges.range((genesis, 0)..=(genesis, sequence)).next_back().is_some_and(|(_, last)| *last >= sequence)
+        self.overlaps(genesis, &(sequence..=sequence))
+    }
+
+    /// Whether it has any record of a range.
+    pub fn overlaps(&self, genesis: Genesis, sequences: &RangeInclusive<u64>) -> bool {
+        let nearest = self.ranges.range((genesis, 0)..=(genesis, *sequences.end())).next_back();
+        !sequences.is_empty() && nearest.is_some_and(|(_, last)| last >= sequences.start())
     }
 
     /// The part that belongs to one incarnation.

@@ -1,17 +1,25 @@
-//! The time of the last backup. It is in the state, so that all supers know it, also after a restart.
+//! The rules of backups, and the time of the last one. That time is in the state, so that all supers know it, also after a
+//! restart.
 //!
 //! A download is no backup: it can fail at the client, and an audit discards it. So the client reports a backup once the
 //! file is verified and on its disk.
 
+pub mod inventory;
 pub mod rotation;
+pub mod space;
 
 use minicbor::{Decode, Encode};
 
-use crate::records::record_set::RecordSet;
 use crate::{Feature, Rejection, Reply, State};
 
-/// The age from which a daily backup is overdue, ms. The rule `PingwardBackupOld` has the same limit.
-pub const OVERDUE_MS: u64 = 26 * 3_600_000;
+/// The age at which `doctor` expects the next backup, unless the config has another. The rule `PingwardBackupOld` has the
+/// same limit.
+pub const DAILY_MAX_AGE_HOURS: u64 = 26;
+
+/// Whether the cluster needs a backup. `age_ms` is `None` if it has had none.
+pub fn is_overdue(age_ms: Option<u64>, max_age_hours: u64) -> bool {
+    age_ms.is_none_or(|age_ms| age_ms > max_age_hours.saturating_mul(3_600_000))
+}
 
 /// See [`Command::RecordBackup`](crate::Command::RecordBackup).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -26,11 +34,6 @@ impl State {
         self.require(Feature::BackupTime)?;
         self.meta.last_backup_ms = Some(self.advance_time(backup.now_ms));
         Ok(Reply::Done)
-    }
-
-    /// The records that a backup of this state must have.
-    pub fn records_to_back_up(&self) -> RecordSet {
-        self.sealed_records().without(&self.given_up_records())
     }
 
     /// `None` if no backup was reported since the cluster was created or restored.

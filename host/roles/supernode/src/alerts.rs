@@ -8,6 +8,7 @@
 //! the sentences. `tracker` decides when an alert begins and ends.
 
 mod attention;
+mod backup;
 mod clock;
 mod cluster;
 mod condition;
@@ -96,6 +97,7 @@ pub struct Alerts {
     diverged: Gauge,
     certificate: Option<ServedCertificate>,
     hooks: Option<Sink>,
+    backup_max_age_hours: u64,
     history: HistoryWatch,
     refused_members: RefusedMembers,
     other_cluster: OtherCluster,
@@ -121,6 +123,8 @@ pub struct AlertSources {
     pub certificate: Option<ServedCertificate>,
     /// `None` if the config has no hook.
     pub hooks: Option<Sink>,
+    /// 0 turns the alert about old backups off.
+    pub backup_max_age_hours: u64,
 }
 
 /// The files in which sources keep their open alerts.
@@ -154,6 +158,7 @@ impl Alerts {
             diverged,
             certificate,
             hooks,
+            backup_max_age_hours,
         } = sources;
         let state = AlertState {
             is_watching: false,
@@ -178,6 +183,7 @@ impl Alerts {
             diverged,
             certificate,
             hooks,
+            backup_max_age_hours,
             history,
             refused_members: RefusedMembers::default(),
             other_cluster,
@@ -329,6 +335,7 @@ impl Alerts {
             Health {
                 settled_ago,
                 other_cluster: self.other_cluster.expected(state),
+                old_backup: backup::old_backup(state, now_ms, self.backup_max_age_hours),
                 large_outages,
                 idle_supers,
                 recent_validators,

@@ -4,19 +4,18 @@
 //! start creates one, for a group that contains only this super. What followed the backup is read from the previous
 //! data folder, if that has survived.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use api::view::RestoreView;
 use config::{Config, Role, Storage};
-use kernel::records::record_set::RecordSet;
 use kernel::records::validators::Validator;
+use kernel::supers::backup::inventory::DueRecords;
 use kernel::supers::restore::contents::Contents;
 use kernel::{ClusterId, NodeId, RoundId, Super};
 use local::data_dir;
 use local::files::{LOG_FILE, STATE_FILE};
 use net::keys::NodeKey;
-use store::{Backup, StoppedSuper, StoreError};
+use store::{Backup, BackupProgress, StoppedSuper};
 
 use crate::addresses::SuperAddresses;
 
@@ -48,6 +47,7 @@ pub struct RestoreOptions<'a> {
     pub keeps_supers: bool,
     /// Whether to restore without asking if the group works.
     pub is_forced: bool,
+    pub progress: Option<&'a dyn BackupProgress>,
 }
 
 /// A cluster that was created from a backup.
@@ -60,7 +60,7 @@ pub struct Restored {
     /// What the backup has.
     pub backup: Contents,
     /// The sealed records that the backup's state lists. They are not restored, because supers store none.
-    pub records: RecordSet,
+    pub records: DueRecords,
     /// Where those records begin, if the backup's file has them.
     pub snapshot_bytes: u64,
     /// What the new cluster has, with the changes that were applied again.
@@ -84,25 +84,6 @@ pub struct Restored {
     pub silent_supers: Vec<String>,
 }
 
-/// Reads a whole backup.
-///
-/// # Errors
-/// When the file is not a backup, or not a complete one.
-pub fn open_backup(file: &Path) -> Result<Backup, RestoreError> {
-    if file.is_dir() {
-        return Err(RestoreError::Folder { folder: file.into() });
-    }
-
-    let backup_file = File::open(file).map_err(|source| RestoreError::Unreadable { file: file.into(), source })?;
-    Backup::read(backup_file).map_err(|source| {
-        if let StoreError::NotASnapshot { what } = source {
-            RestoreError::Incomplete { file: file.into(), what }
-        } else {
-            RestoreError::Read { file: file.into(), source }
-        }
-    })
-}
-
 /// Creates a cluster from a backup, for the super of this config.
 pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) -> Result<Restored, RestoreError> {
     if config.role != Role::Super {
@@ -119,7 +100,8 @@ pub async fn restore(config: &Config, options: RestoreOptions<'_>, now_ms: u64) 
     }
 
     let backup = match options.backup {
-        Some(file) => open_backup(file)?,
+        Some(file) => Backup::open(file, options.progress.unwrap_or(&()))
+            .map_err(|source| RestoreError::Backup { file: file.into(), source })?,
         None => own_backup(&config.data_dir)?,
     };
     let from = backup.cluster().clone();

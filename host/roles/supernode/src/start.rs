@@ -145,6 +145,7 @@ fn create_part(
         diverged: metrics.diverged.clone(),
         certificate: base.certificate(),
         hooks: base.options.notifications.clone(),
+        backup_max_age_hours: base.config.backup_max_age_hours,
     });
 
     let senders = Senders { order: watch::Sender::default(), warnings: watch::Sender::default() };

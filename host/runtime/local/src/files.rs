@@ -90,12 +90,14 @@ pub fn move_over(draft: &Path, path: &Path) -> io::Result<()> {
     sync_parent(path)
 }
 
+/// Whether a write has failed because its disk or its quota is full.
+pub fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// Whether a write has failed because its disk is full or read-only.
 pub fn is_unwritable(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded | io::ErrorKind::ReadOnlyFilesystem
-    )
+    is_disk_full(error) || error.kind() == io::ErrorKind::ReadOnlyFilesystem
 }
 
 /// The path at the end of symbolic links, also if no file is there yet.

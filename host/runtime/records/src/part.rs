@@ -22,11 +22,9 @@ use crate::events::publish_sealed_batches;
 use crate::feed::SealedFeed;
 use crate::metrics::RecordFigures;
 use crate::record_keys::RecordKeys;
-use crate::stores::RecordStores;
+use crate::stores::{FILE_GONE_CURE, RecordStores};
 use crate::submit::Ingress;
 use crate::sync::{REFUSAL, RecordSync, SyncMode};
-
-const FILE_GONE: &str = "their file was deleted or replaced; restart the node, which then fetches them again";
 
 /// The parts of a node that accepts records and stores sealed ones. Parts that need the cluster's genesis are `None`
 /// until it is known.
@@ -92,7 +90,9 @@ impl RecordsPart {
     fn failure(&self) -> Option<String> {
         // Files that are gone also count as damaged, but the remedy for damage does not fit them.
         let of_stores = match self.stores() {
-            Some(stores) if stores.is_file_gone() => Some(FILE_GONE.to_owned()),
+            Some(stores) if stores.is_file_gone() => {
+                Some(format!("their file was deleted or replaced; {FILE_GONE_CURE}"))
+            }
             Some(stores) => stores.failure(),
             None => None,
         };

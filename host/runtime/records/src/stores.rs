@@ -21,6 +21,11 @@ use wire::records::{RecordWithProof, record_with_proof};
 use crate::budget::disk_use;
 use crate::retention::Retention;
 
+/// What to do if the file of records is gone. The node serves the records until its next start.
+pub(crate) const FILE_GONE_CURE: &str = "this node may have their last copy, so first run `pingward cluster backup FILE` on \
+    a super, or on a follower export them with `pingward record watch --once --json`. Then restart the node, which fetches \
+    them again; `pingward record import FILE` returns those that no validator has";
+
 /// The open stores of a node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct RecordStores {
@@ -165,9 +170,7 @@ impl RecordStores {
             Ok(is_gone) => {
                 let was_gone = self.is_file_gone.swap(is_gone, Ordering::Relaxed);
                 if is_gone && !was_gone {
-                    tracing::error!(
-                        "the file of records was deleted or replaced; restart the node to fetch them again"
-                    );
+                    tracing::error!("the file of records was deleted or replaced; {FILE_GONE_CURE}");
                 }
             }
             // The next write reports a failing disk.

@@ -7,8 +7,8 @@
 //! a pack               section; all backups of a folder share the packs in its subfolder `records`
 //! ```
 //!
-//! A backup of a cluster without sealed records is only a snapshot, as are those of earlier releases. Each frame has its
-//! own checksums, so damage costs only the batches that it touches.
+//! A backup that was made without records is only a snapshot. Each frame has its own checksums, so damage costs only the
+//! batches that it touches.
 
 mod frame;
 #[cfg(test)]
@@ -19,17 +19,22 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-pub use frame::{Frame, Frames, write_frames};
+use frame::Frames;
+pub use frame::{Frame, write_frames};
 use kernel::Digest;
 use kernel::base::cbor::to_bytes;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
+use kernel::supers::backup::inventory::Outcome;
+use kernel::supers::backup::rotation::Grade;
 use minicbor::{Decode, Encode};
 
 /// The first bytes of a section.
 pub const SECTION_START: &[u8] = b"pingward records\n";
 /// The folder with the packs, beside the backups that share them.
 pub const PACK_FOLDER: &str = "records";
+/// The name of a pack is this, a random part, and the extension.
+pub const PACK_PREFIX: &str = "pack";
 pub const PACK_EXTENSION: &str = "records";
 
 /// A summary is followed by its digest and its length.
@@ -37,10 +42,10 @@ const TAIL_BYTES: usize = 32 + 8;
 /// Far more than the ranges of records that a state can list.
 const MAX_SUMMARY_BYTES: u64 = 16 << 20;
 
-/// The end of a section. With it, a run learns what a folder has without reading the records.
+/// The end of a section. It says what is due; only [`RecordFile::read`] finds what is there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Summary {
-    /// The records in the frames of this section.
+    /// The records that were written into this section.
     #[n(0)]
     pub stored: RecordSet,
     /// The records that were given up in the backup's state, or before the run could copy them; empty in a pack.
@@ -49,9 +54,17 @@ pub struct Summary {
     /// The records that the run could not save; empty in a pack.
     #[n(2)]
     pub gap: RecordSet,
+    /// `None` in a pack, and in a backup of 0.16.0.
+    #[n(3)]
+    pub outcome: Option<Outcome>,
 }
 
 impl Summary {
+    pub fn grade(&self) -> Grade {
+        let by_gap = if self.gap.is_empty() { Grade::Complete } else { Grade::Incomplete };
+        self.outcome.map_or(by_gap, Grade::from)
+    }
+
     /// The bytes that end a section.
     pub fn to_bytes(&self) -> Vec<u8> {
         let body = to_bytes(self);
@@ -78,9 +91,13 @@ impl Summary {
     }
 }
 
-/// The records that a backup should have, out of those that its state `listed`.
-pub fn due_records(backup: &Path, listed: RecordSet) -> io::Result<RecordSet> {
-    Ok(listed.without(&Summary::read(backup)?.unwrap_or_default().given_up))
+/// What a read of a section has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Section {
+    /// The records of its intact batches.
+    pub records: RecordSet,
+    /// Whether it is cut off, or has lost a batch or its summary.
+    pub is_damaged: bool,
 }
 
 /// A backup or a pack. It is opened for each use, because a folder can have more packs than a process may open.
@@ -103,56 +120,34 @@ impl RecordFile {
         };
 
         let mut paths = entries.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
-        paths.retain(|path| path.extension().is_some_and(|extension| extension == PACK_EXTENSION));
+        paths.retain(|path| {
+            path.file_prefix().is_some_and(|prefix| prefix == PACK_PREFIX)
+                && path.extension().is_some_and(|extension| extension == PACK_EXTENSION)
+        });
         paths.sort();
         Ok(paths.into_iter().map(|path| Self { path, start: 0 }).collect())
     }
 
-    /// All files that can have records of a backup: the backup itself, and the packs beside it.
-    pub fn all_of(backup: &Path, snapshot_bytes: u64) -> io::Result<Vec<Self>> {
-        // A link such as `latest` may lead into a folder of backups.
-        let path = backup.canonicalize()?;
-        let mut files = path.parent().map(Self::packs_of).transpose()?.unwrap_or_default();
-        files.insert(0, Self { path, start: snapshot_bytes });
-        Ok(files)
+    pub const fn is_pack(&self) -> bool {
+        self.start == 0
     }
 
-    /// Its records by its summary, or without one, by the headers of its frames. Only [`Self::verify`] finds all damage.
-    pub fn stored(&self) -> io::Result<RecordSet> {
-        match Summary::read(&self.path)? {
-            Some(summary) => Ok(summary.stored),
-            None => self.frames()?.map(|frame| frame.map(|frame| (frame.genesis, frame.sequences))).collect(),
+    /// Reads the whole section, and passes each intact batch to `take`. An error of `take` ends the read.
+    pub fn read(&self, take: &mut dyn FnMut(&Frame, SealedBatch) -> io::Result<()>) -> io::Result<Section> {
+        let mut frames = Frames::new(open(&self.path)?, self.start)?;
+        let mut records = RecordSet::default();
+        while let Some((frame, batch)) = frames.next_intact().map_err(|error| with_path(&self.path, &error))? {
+            records.insert(batch.genesis(), batch.sequences());
+            take(&frame, batch)?;
         }
-    }
 
-    /// The frames whose headers are intact.
-    pub fn frames(&self) -> io::Result<Frames> {
-        Frames::new(open(&self.path)?, self.start)
+        let is_damaged = Summary::read(&self.path)?.is_none_or(|summary| summary.stored != records);
+        Ok(Section { records, is_damaged })
     }
 
     /// The batch of the frame with this [`Frame::offset`]; `None` if it is damaged.
     pub fn batch_at(&self, offset: u64) -> io::Result<Option<SealedBatch>> {
         frame::read_batch(&open(&self.path)?, offset).map_err(|error| with_path(&self.path, &error))
-    }
-
-    /// Reads the whole section, if the file has one, and fails unless it is complete and intact.
-    pub fn verify(&self) -> io::Result<()> {
-        if self.start > 0 && open(&self.path)?.metadata()?.len() == self.start {
-            return Ok(());
-        }
-
-        let mut intact = RecordSet::default();
-        for frame in self.frames()? {
-            let frame = frame?;
-            if self.batch_at(frame.offset)?.is_some() {
-                intact.insert(frame.genesis, frame.sequences);
-            }
-        }
-
-        if Summary::read(&self.path)?.is_some_and(|summary| summary.stored == intact) {
-            return Ok(());
-        }
-        Err(with_path(&self.path, &io::Error::new(ErrorKind::InvalidData, "its records are damaged or cut off")))
     }
 }
 

@@ -60,7 +60,7 @@ pub use state::rows::outage::OutageKey;
 pub use state::rows::presence::{PRESENCE_DAYS, PresenceDay};
 pub use state::rows::settlement::Measurements;
 pub use state::since::Since;
-pub use state::snapshot::Backup;
+pub use state::snapshot::{Backup, BackupError, BackupProgress, BackupStep};
 pub use state::spool::{Spool, SpoolLocation, SpoolStream};
 pub use state::statement_limits::StatementLimits;
 pub use state::stopped::StoppedSuper;

@@ -216,7 +216,7 @@ fn pipes_carry_backups_and_tables() {
     }
     for backup in backups {
         fs::write(site.folder.join("saved"), backup).unwrap();
-        supernode::restore::open_backup(&site.folder.join("saved")).unwrap();
+        store::Backup::open(&site.folder.join("saved"), &()).unwrap();
     }
     assert!(site.folder.join("link").is_symlink() && !site.folder.join("pipe").is_file());
 

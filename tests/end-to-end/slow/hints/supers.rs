@@ -233,3 +233,17 @@ pub fn a_member_behind_a_router_that_changes_ports_is_admitted() {
     wait_until_paid_again(&site.api, &home.name);
     until("no refusals", || try_get(&site.api, "/v1/status")?["refusals"].is_null().then_some(()));
 }
+
+#[test]
+pub fn a_missing_backup_is_made() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = "[backup]\nmax_age_hours = 26\n[notify]\ncommand = [\"sh\", \"-c\", \"cat >> notified\"]\n";
+    let (site, _super) = start_super(folder.path(), config);
+
+    let alert = wait_for(&site, AlertCode::BackupOld);
+    assert!(site.run_ok(&["status"]).contains("no complete backup"));
+    until("the hook", || fs::read_to_string(site.folder.join("notified")).ok()?.contains("backup_old").then_some(()));
+
+    operate(&site, &command(&alert, "cluster backup", &["lab.backup"]));
+    wait_for_end(&site, AlertCode::BackupOld);
+}

@@ -82,6 +82,32 @@ pub fn a_lost_validator_is_removed_and_its_records_are_imported() {
 }
 
 #[test]
+pub fn the_only_validator_keeps_its_records_without_its_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    let process = validator.start();
+    site.add_validator(&validator);
+    let digest = seal_record(&validator, "the last copy");
+    fs::remove_file(validator.folder.join("data/records.redb")).unwrap();
+
+    let alert = wait_for(&site, AlertCode::ValidatorFileGone);
+    process.wait_for_line("its advice", |line| {
+        line.contains("was deleted or replaced") && line.contains("cluster backup")
+    });
+    for advice in [alert.hint.to_string(), validator.doctor()] {
+        assert!(advice.find("cluster backup").unwrap() < advice.find("estart").unwrap(), "{advice}");
+    }
+
+    operate(&site, &command(&alert, "cluster backup", &["../lab.backup"]));
+    process.stop();
+    let _restarted = validator.start();
+    operate(&validator, &command(&alert, "record import", &["../lab.backup"]));
+    wait_for_end(&site, AlertCode::ValidatorFileGone);
+    assert_eq!(get(&validator.api, "/v1/records")["records"][0]["digest"], digest);
+}
+
+#[test]
 pub fn a_validator_with_a_broken_disk_checks_again() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "[statements]\nrounds = 1\n");

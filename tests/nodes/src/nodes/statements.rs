@@ -78,7 +78,7 @@ impl Auditing {
         let file = self.0.path().join("backup");
         let store = Store::open(&Disk::memory(), u64::MAX)?;
         std::fs::write(&file, backup).unwrap();
-        store.restore_backup(&Backup::read(std::fs::File::open(file).unwrap())?)?;
+        store.restore_backup(&Backup::read(std::fs::File::open(file).unwrap())?, &())?;
         Ok(store)
     }
 

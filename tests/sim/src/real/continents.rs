@@ -165,7 +165,7 @@ impl Cluster {
         }
         self.raft.replace_disks(chosen);
         let store = Store::open(&Disk::lossy(&self.raft.machine(chosen).state), u64::MAX).expect("a new store");
-        store.restore_backup(&backup).expect("an empty store");
+        store.restore_backup(&backup, &()).expect("an empty store");
         let founder = holder(chosen, self.keys[usize::from(chosen)]);
         let restore = Restore { genesis: Genesis([99; 16]), founder, now_ms: START_MS, level: FeatureLevel::NEWEST };
         let (index, command) =

@@ -10,6 +10,7 @@ use api::view::CheckView;
 use commands::block_on;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
+use commands::progress::progress_bar;
 use commands::text::{Columns, field, note, pluralize, rtt, sentence};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use kernel::Seat;
@@ -25,7 +26,6 @@ use super::report::{redirect_hint, redirect_target, result_json, time_hint};
 use super::url::{default_component, own_transport};
 use super::{admit, prepare, random_seed};
 use crate::list_file::{ListFile, SkippedLines, unusable_rows};
-use crate::progress_bar::progress_bar;
 
 /// How to check the services of a list.
 pub struct ListCheck {

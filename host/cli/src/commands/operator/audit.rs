@@ -11,14 +11,11 @@ use commands::client::printable;
 use commands::failure::Failure;
 use commands::options::connection::ConnectionOptions;
 use commands::options::source::ReadLevel;
+use commands::progress::{BackupBar, download_line, progress_bar};
+use commands::records::backup_contents::{BackupContents, backup_failure};
 use node::audit::{AuditError, AuditResult, audit};
 use report::{text, to_json};
-use store::backup_records::RecordFile;
 use store::{Backup, Disk, Store, StoreError};
-use supernode::restore::open_backup;
-
-use super::cluster::restore::restore_failure;
-use crate::progress_bar::progress_bar;
 
 /// Derive every balance and standing again from the history
 ///
@@ -27,7 +24,8 @@ use crate::progress_bar::progress_bar;
 /// signatures of claims, transfers, owners' requests and approvals. It runs on this machine. Without FILE, it first
 /// downloads a backup from the super. The report has the period, the points by origin, the grants, the restores, and the
 /// share of each payout that was derived. Exit code 0 means that there is no difference, and that history does not begin within
-/// the period of the latest payout. The audit also fails if the sealed records in FILE, or in its folder, are damaged.
+/// the period of the latest payout. The audit also reads the sealed records of FILE, and fails if one is missing or damaged,
+/// unless the backup was made without them.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward audit lab.backup                      offline, on the file of `pingward cluster backup`
@@ -46,12 +44,12 @@ pub struct Audit {
 impl Audit {
     pub fn run(self) -> Result<(), Failure> {
         let backup = match &self.file {
-            Some(file) => open_backup(file).map_err(restore_failure)?,
+            Some(file) => Backup::open(file, &BackupBar::default()).map_err(|error| backup_failure(file, error))?,
             None => block_on(self.download())?,
         };
         let store = temporary(|path| Store::open(&Disk::file(path), u64::MAX))?.1.map_err(store_failed)?;
-        store.restore_backup(&backup).map_err(store_failed)?;
-        let records = self.file.as_deref().map_or(Ok(()), |file| verify_records(file, backup.len()));
+        store.restore_backup(&backup, &BackupBar::default()).map_err(store_failed)?;
+        let records = self.file.as_deref().map(|file| read_records(file, &backup)).transpose()?;
         drop(backup);
 
         let engine = crate::commands::author::component::create_engine()?;
@@ -69,9 +67,10 @@ impl Audit {
             AuditError::Stopped(stop) => Failure::new(stop.to_string(), "upgrade pingward on this machine"),
         })?;
 
-        let (name, verdict) = verdict(&result);
-        self.connection.output.print(&to_json(&result, name), |_| text(&result, name))?;
-        verdict.and(records)
+        let records = records.as_ref();
+        let (name, verdict) = verdict(&result, records);
+        self.connection.output.print(&to_json(&result, records, name), |_| text(&result, records, name))?;
+        verdict
     }
 
     async fn download(&self) -> Result<Backup, Failure> {
@@ -80,19 +79,16 @@ impl Audit {
         let (mut file, ()) = temporary(|_| ())?;
 
         let route = format!("/v1/cluster/backup?read={level}");
-        api.download(&route, &mut |piece| file.write_all(piece).map_err(temporary_failed)).await?;
+        let line = download_line("downloading the state");
+        api.download(&route, &mut |piece| line.wrap_write(&mut file).write_all(piece).map_err(temporary_failed))
+            .await?;
         Backup::read(file).map_err(store_failed)
     }
 }
 
-/// Checks the checksums of the records in a backup and in the packs beside it.
-fn verify_records(backup: &Path, snapshot_bytes: u64) -> Result<(), Failure> {
-    let files = RecordFile::all_of(backup, snapshot_bytes);
-    files.and_then(|files| files.iter().try_for_each(RecordFile::verify)).map_err(|error| {
-        let hint = "make a new backup; if that file is in a folder `records`, move it away first, so that its records are \
-                    copied again";
-        Failure::new(error.to_string(), hint)
-    })
+fn read_records(file: &Path, backup: &Backup) -> Result<BackupContents, Failure> {
+    let due = backup.record_state().map_err(store_failed)?.records_to_back_up();
+    BackupContents::read(file, backup.len(), due, &mut |_, _, _| ()).map_err(|error| backup_failure(file, error))
 }
 
 const COMPARE_HINT: &str = "audit the backup of another super: if it is the same there, the leader was wrong or history \
@@ -122,12 +118,14 @@ fn store_failed(error: StoreError) -> Failure {
 }
 
 /// The name of the result, and the failure for exit code 1.
-fn verdict(result: &AuditResult) -> (&'static str, Result<(), Failure>) {
+fn verdict(result: &AuditResult, records: Option<&BackupContents>) -> (&'static str, Result<(), Failure>) {
     if let Some(difference) = &result.difference {
         (
             "different",
             Err(Failure::new(format!("the audit found a difference in round {}", difference.round), COMPARE_HINT)),
         )
+    } else if let Some(Err(failure)) = records.map(BackupContents::require_whole) {
+        ("incomplete", Err(failure))
     } else if let Some(skipped) = &result.first_skipped {
         let message = format!("no difference, but the audit is incomplete: {}", printable(skipped));
         ("incomplete", Err(Failure::new(message, "audit an earlier backup, or use the release that ran the policy")))

@@ -36,16 +36,17 @@ async fn copy_with(validators: &[Option<Vec<SealedBatch>>], space: usize) -> (Ve
     };
 
     let mut stored = Vec::new();
-    let mut store = |batches: &[SealedBatch]| -> Result<ControlFlow<String>, Failure> {
+    let mut store = |batches: &[SealedBatch]| -> Result<(), String> {
         if stored.len() == space {
-            return Ok(ControlFlow::Break("no space".into()));
+            return Err("no space".into());
         }
         stored.extend(batches.iter().map(SealedBatch::first_sequence));
-        Ok(ControlFlow::Continue(()))
+        Ok(())
     };
 
-    let copier = Copier { directory: &directory, missing: set(1, 9), causes: BTreeMap::new() };
-    let causes = copier.run(fetch, &mut store).await.unwrap();
+    let due = DueRecords::default();
+    let copier = Copier { directory: &directory, due: &due, missing: set(1, 9), causes: BTreeMap::new() };
+    let causes = copier.run(fetch, &mut store).await.unwrap_or_else(|cause| vec![cause]);
     (stored, causes)
 }
 

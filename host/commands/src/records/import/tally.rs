@@ -7,6 +7,8 @@ use api::view::{ImportRefusal, ImportedRecords, RecordRange};
 use kernel::records::record_set::RecordSet;
 use serde::Serialize;
 
+use crate::records::backup_contents::LACKING_HINT;
+
 /// Why intact records are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -41,9 +43,7 @@ impl Omission {
             Self::IncompleteBatch => {
                 "nodes store whole batches: append an export that has the other records, made without --author"
             }
-            Self::NotInBackup => {
-                "if the backup is from a folder, put that folder's `records` beside it; otherwise import another backup too"
-            }
+            Self::NotInBackup => LACKING_HINT,
             Self::Unconfirmed => "run the command again, which is safe",
             Self::Refused(OtherCluster | UnknownSet) => {
                 "if this cluster has sealed them, add --keys with a keys.json that was saved after them"

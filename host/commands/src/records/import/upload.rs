@@ -11,6 +11,7 @@ use wire::records::write_import;
 use super::tally::Tally;
 use crate::client::{ApiClient, decode};
 use crate::failure::Failure;
+use crate::progress::ProgressBar;
 
 /// Maximum size of a request with more than one batch.
 const REQUEST_BYTES: usize = 2 << 20;
@@ -26,10 +27,12 @@ pub(super) struct Upload<'a> {
     /// The first line of the batches that the node has not answered for.
     pub unconfirmed_line: Option<u64>,
     pub tally: Tally,
+    /// Counts the records that the node has answered for.
+    bar: ProgressBar,
 }
 
 impl<'a> Upload<'a> {
-    pub(super) fn new(api: &'a ApiClient) -> Self {
+    pub(super) fn new(api: &'a ApiClient, bar: ProgressBar) -> Self {
         Self {
             api,
             waiting: Vec::new(),
@@ -38,6 +41,7 @@ impl<'a> Upload<'a> {
             unknown_sets: BTreeMap::new(),
             unconfirmed_line: None,
             tally: Tally::default(),
+            bar,
         }
     }
 
@@ -90,6 +94,7 @@ impl<'a> Upload<'a> {
         if let Some(reason) = reasons.find(|it| matches!(it, ImportRefusal::OtherCluster | ImportRefusal::UnknownSet)) {
             self.unknown_sets.insert(set, reason);
         }
+        self.bar.inc(records.len());
         self.tally.add(records, answer);
     }
 }

@@ -36,11 +36,13 @@ impl SavedFile {
     pub fn open(path: &Path, hint: &'static str) -> Result<Self, Failure> {
         let name = files::input_name(path);
         let file = files::open(path).map_err(|error| read_failure(&error, "the file", hint).at(&name))?;
-        let max_skipped = if file.metadata().is_ok_and(|file| file.is_file()) { u64::MAX } else { SKIPPED_PIPE_BYTES };
-        Ok(Self::new(name, Box::new(file), max_skipped, hint))
+        let is_file = file.metadata().is_ok_and(|file| file.is_file());
+        Ok(Self::of_source(name, Box::new(file), is_file, hint))
     }
 
-    fn new(name: String, source: Box<dyn Read + Send>, max_skipped: u64, hint: &'static str) -> Self {
+    /// `is_file` is false for a pipe or a device.
+    pub fn of_source(name: String, source: Box<dyn Read + Send>, is_file: bool, hint: &'static str) -> Self {
+        let max_skipped = if is_file { u64::MAX } else { SKIPPED_PIPE_BYTES };
         let entries = Entries::new(source, max_skipped);
         Self { name, hint, entries, lines: 1..=1, faults: Vec::new(), unlisted_faults: 0 }
     }

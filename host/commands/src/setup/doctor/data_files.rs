@@ -113,7 +113,8 @@ fn verify(path: &Path, kind: FileKind) -> Option<(Finding, Option<Inspection>)> 
             let hint = match kind {
                 FileKind::State | FileKind::Log => damage.remedy,
                 FileKind::Records => {
-                    "check the disk; at its start, the node moves the files aside and fetches the records again"
+                    "check the disk; at its start, the node moves the files aside and fetches the records again. If no \
+                     validator has them, `pingward record import FILE` returns them from a backup"
                 }
             };
             Finding::problem(CHECK, format!("{} is damaged ({})", damage.file, damage.what), hint)

@@ -169,7 +169,8 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }
     findings.extend(status.group.as_ref().map(url::check_own));
     findings.extend(status.group.iter().flat_map(|group| &group.history).flat_map(history::check));
-    findings.extend(status.group.as_ref().and_then(|group| group.backup).map(backup::check));
+    let last_backup = status.group.as_ref().and_then(|group| group.backup);
+    findings.extend(last_backup.map(|last| backup::check(last, config.backup_max_age_hours)));
 
     if let Some(group) = &status.group
         && let Err(failure) = check_rules(config, api, &group.alerts, &mut findings).await

@@ -109,8 +109,8 @@ fn check_flush(folder: &Path, heartbeat_ms: u64) -> Finding {
 
 fn assess_space(free: u64, growth: u64) -> Finding {
     let detail = format!("{} MiB free; the node's data can grow by about {} MiB", free >> 20, growth >> 20);
-    let hint =
-        "free disk space, or lower history.max_bytes on a super and records.keep_bytes on other nodes, and restart";
+    let hint = "free disk space. Or make a backup on another disk, lower history.max_bytes on a super and records.keep_bytes \
+                on other nodes, and restart";
     match free {
         ..MIN_FREE_BYTES => Finding::problem("disk", detail, hint),
         _ if free < growth => Finding::warning("disk", detail, hint),

@@ -14,6 +14,7 @@ use notify::delivery::HookState;
 use raft::{DistantMember, Exclusion, Member};
 use wire::statements::AuditReport;
 
+use super::backup::OldBackup;
 use super::clock::TimeHealth;
 use super::copies::CopiesHealth;
 use super::decisions::{FailingPolicy, HighFuel, StoppedPay, SuspectRounds, UnreadyPolicy};
@@ -126,6 +127,7 @@ pub struct Health {
     pub history: Option<Reach>,
     /// Whether this super can tell if the limit of its history is too low.
     pub is_history_judged: bool,
+    pub old_backup: Option<OldBackup>,
     pub expiring_certificate: Option<ExpiringCertificate>,
     pub expiring_tokens: Vec<ExpiringToken>,
     /// The kind of each hook, and how its deliveries go.

@@ -43,6 +43,7 @@ fn answers(code: AlertCode, health: &Health, attention: &Attention) -> Answers<A
         ForgedCommand => word(supers::forgeries(health)),
         HookFailing => word(supers::failing_hooks(health)),
         HistoryShort => word(supers::short_history(health)),
+        BackupOld => word(Answer::of(health.old_backup)),
         CertificateExpiring => word(Answer::of(health.expiring_certificate.as_ref())),
         TokenExpiring => word_all(&health.expiring_tokens, |token| token.until_ms),
         ClockOff => word(clock::clock_off(health)),

@@ -329,6 +329,7 @@ impl Scene {
             _ => HookState::Failing,
         };
 
+        let old_backup = backup::old_backup(&state, now_ms, self.has(AlertCode::BackupOld).into());
         let process = &mut self.process;
         let validators = ValidatorReadings {
             connected: process.connected.clone(),
@@ -349,6 +350,7 @@ impl Scene {
             is_history_judged: process.history.is_judged(),
             config_files,
             hooks: vec![("webhook", hook)],
+            old_backup,
             expiring_certificate: process.certificate.as_ref().and_then(expiry::certificate),
             stuck_batches: process.collectors.stuck().collect(),
             clock: process.clock.judge(clock_ms, now_us),
@@ -494,6 +496,7 @@ impl Scene {
             | AlertCode::ConfigNotApplied
             | AlertCode::ConfigNotLoaded
             | AlertCode::HistoryShort
+            | AlertCode::BackupOld
             | AlertCode::CertificateExpiring
             | AlertCode::RestoreUnconfirmed
             | AlertCode::PayStopped

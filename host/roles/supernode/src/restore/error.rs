@@ -7,28 +7,13 @@ use api::problem::ProblemView;
 use kernel::ClusterId;
 use local::data_dir::DataDirError;
 use net::keys::KeyError;
-use store::StoreError;
+use store::{BackupError, StoreError};
 
 /// Why a restore failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The backup cannot be read.
-    #[error("the backup cannot be read: {source}")]
-    Unreadable {
-        /// The backup.
-        file: PathBuf,
-        /// The I/O error.
-        source: io::Error,
-    },
-    #[error("this is a folder, and not a backup")]
-    Folder { folder: PathBuf },
-    /// The file is not a backup, or only a part of one.
-    #[error("this is not a complete backup: {what}")]
-    Incomplete {
-        file: PathBuf,
-        /// The first problem that was found.
-        what: String,
-    },
+    #[error("{source}")]
+    Backup { file: PathBuf, source: BackupError },
     /// Only a super stores a cluster.
     #[error("the config is not for a super")]
     Role {
@@ -127,9 +112,7 @@ impl RestoreError {
     /// The file to which the error refers.
     pub fn file(&self) -> Option<&Path> {
         match self {
-            Self::Unreadable { file, .. }
-            | Self::Folder { folder: file }
-            | Self::Incomplete { file, .. }
+            Self::Backup { file, .. }
             | Self::Occupied { file }
             | Self::Running { file }
             | Self::OwnState { file, .. }
@@ -149,9 +132,7 @@ impl RestoreError {
     /// How to fix the problem.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
-            Self::Unreadable { .. } => "check the path and its permissions".into(),
-            Self::Folder { .. } => "name one of its files `*.backup`; the newest has the highest number".into(),
-            Self::Incomplete { .. } => "copy it again, or use another backup".into(),
+            Self::Backup { source, .. } => source.hint().into(),
             Self::Role { .. } => "pass the config of a super with --config FILE".into(),
             Self::Memory { .. } => "set node.storage = \"disk\"".into(),
             Self::Cluster { backup, .. } => format!("set cluster.id = \"{}\"", backup.id),

@@ -93,7 +93,7 @@ impl Restoration<'_> {
     /// Stores the backup in the draft, and then the `logged` commands.
     fn copy_backup(&mut self, draft: &Draft, backup: &Backup, logged: &[Entry]) -> Result<Base, RestoreError> {
         let failed = |source| draft.write_error(source);
-        let last_applied = draft.store.restore_backup(backup).map_err(failed)?;
+        let last_applied = draft.store.restore_backup(backup, self.options.progress.unwrap_or(&())).map_err(failed)?;
         if let Some(needed) = draft.store.needed_history_limit().map_err(failed)? {
             self.warnings.push(format!(
                 "the restored history exceeds history.max_bytes; set at least {needed} in {} before the start, which deletes the surplus",

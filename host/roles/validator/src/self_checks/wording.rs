@@ -2,15 +2,14 @@
 
 use api::action::ActionKind::ListValidators;
 use api::hint;
-use api::view::{Alert, AlertCode};
+use api::view::{Alert, AlertCode, records_file_gone_hint};
 
 use super::PeerReach;
 
 pub(super) fn file_gone() -> Alert {
     AlertCode::ValidatorFileGone.alert(
         "this validator's file of records was deleted or replaced, so its next start will lack them",
-        "if the file was only moved, put it back. Otherwise restart this validator, which then copies the records from \
-         the others",
+        records_file_gone_hint(),
     )
 }
 

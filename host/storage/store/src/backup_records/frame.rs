@@ -9,45 +9,38 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
-use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
 
+use kernel::Digest;
 use kernel::base::cbor::Codec as _;
 use kernel::records::sealed_batch::SealedBatch;
-use kernel::{Digest, Genesis, LogIndex};
 
 const MARKER: &[u8] = b"seal";
 const CHECKSUM_BYTES: usize = 8;
 const HEADER_BYTES: usize = MARKER.len() + 16 + 4 * 8 + CHECKSUM_BYTES;
 /// More than the largest batch that nodes can exchange.
 const MAX_REST_BYTES: u64 = 16 << 20;
+const BUFFER_BYTES: usize = 256 << 10;
 
-/// What the header of a frame says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The place of a frame in its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Where the header begins in its file.
+    /// Where the header begins.
     pub offset: u64,
-    pub genesis: Genesis,
-    /// Log index of the batch's seal.
-    pub log_index: LogIndex,
-    pub sequences: RangeInclusive<u64>,
     rest_bytes: u64,
 }
 
 impl Frame {
     fn parse(header: &[u8; HEADER_BYTES], offset: u64) -> Option<Self> {
         let (fields, checksum) = header.split_last_chunk::<CHECKSUM_BYTES>()?;
-        let (genesis, numbers) = fields.strip_prefix(MARKER)?.split_first_chunk::<16>()?;
-        let ([log_index, first, last, rest_bytes], _) = numbers.as_chunks::<8>() else { return None };
+        let rest_bytes = u64::from_be_bytes(*fields.strip_prefix(MARKER)?.last_chunk::<8>()?);
+        let is_valid = Digest::of(fields).0.starts_with(checksum) && rest_bytes <= MAX_REST_BYTES;
+        is_valid.then_some(Self { offset, rest_bytes })
+    }
 
-        let rest_bytes = u64::from_be_bytes(*rest_bytes);
-        if !Digest::of(fields).0.starts_with(checksum) || rest_bytes > MAX_REST_BYTES {
-            return None;
-        }
-
-        let log_index = LogIndex(u64::from_be_bytes(*log_index));
-        let sequences = u64::from_be_bytes(*first)..=u64::from_be_bytes(*last);
-        Some(Self { offset, genesis: Genesis(*genesis), log_index, sequences, rest_bytes })
+    /// Where the next frame begins.
+    pub const fn end(&self) -> u64 {
+        self.offset + HEADER_BYTES as u64 + self.rest_bytes
     }
 }
 
@@ -79,46 +72,47 @@ pub(super) fn read_batch(file: &File, offset: u64) -> io::Result<Option<SealedBa
 
     let mut rest = vec![0; frame.rest_bytes as usize];
     file.read_exact_at(&mut rest, offset + HEADER_BYTES as u64)?;
-    let intact = rest.split_first_chunk::<32>().filter(|(digest, body)| Digest::of(body).0 == **digest);
-    Ok(intact.and_then(|(_, body)| SealedBatch::from_cbor(body).ok()))
+    Ok(decode_rest(&rest))
 }
 
-/// Reads the headers of a file, and skips all other bytes.
+fn decode_rest(rest: &[u8]) -> Option<SealedBatch> {
+    let (_, body) = rest.split_first_chunk::<32>().filter(|(digest, body)| Digest::of(body).0 == **digest)?;
+    SealedBatch::from_cbor(body).ok()
+}
+
+/// Reads the intact frames of a file, and skips all other bytes.
 #[derive(Debug)]
-pub struct Frames {
+pub(super) struct Frames {
     reader: BufReader<File>,
     offset: u64,
     file_bytes: u64,
+    rest: Vec<u8>,
 }
 
 impl Frames {
     pub(super) fn new(mut file: File, start: u64) -> io::Result<Self> {
         let file_bytes = file.metadata()?.len();
         file.seek(SeekFrom::Start(start))?;
-        Ok(Self { reader: BufReader::new(file), offset: start, file_bytes })
+        Ok(Self { reader: BufReader::with_capacity(BUFFER_BYTES, file), offset: start, file_bytes, rest: Vec::new() })
     }
 
-    fn read_next(&mut self) -> io::Result<Option<Frame>> {
+    pub(super) fn next_intact(&mut self) -> io::Result<Option<(Frame, SealedBatch)>> {
         let mut header = [0; HEADER_BYTES];
-        while let Some(left) = self.file_bytes.checked_sub(self.offset + HEADER_BYTES as u64) {
+        while self.offset + HEADER_BYTES as u64 <= self.file_bytes {
             self.reader.read_exact(&mut header)?;
-            let frame = Frame::parse(&header, self.offset).filter(|frame| frame.rest_bytes <= left);
+            let Some(frame) = Frame::parse(&header, self.offset).filter(|frame| frame.end() <= self.file_bytes) else {
+                self.reader.seek_relative(1 - HEADER_BYTES as i64)?;
+                self.offset += 1;
+                continue;
+            };
 
-            let step = frame.as_ref().map_or(1, |frame| HEADER_BYTES as u64 + frame.rest_bytes);
-            self.reader.seek_relative(step.cast_signed() - HEADER_BYTES as i64)?;
-            self.offset += step;
-            if frame.is_some() {
-                return Ok(frame);
+            self.rest.resize(frame.rest_bytes as usize, 0);
+            self.reader.read_exact(&mut self.rest)?;
+            self.offset = frame.end();
+            if let Some(batch) = decode_rest(&self.rest) {
+                return Ok(Some((frame, batch)));
             }
         }
         Ok(None)
-    }
-}
-
-impl Iterator for Frames {
-    type Item = io::Result<Frame>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        self.read_next().transpose()
     }
 }

@@ -1,31 +1,12 @@
-use kernel::records::certificate::{Attestation, Certificate, Verdict};
-use kernel::records::record::Record;
-use kernel::{ClusterId, Genesis, LogIndex, NodeId};
+use kernel::Genesis;
+use kernel::testing::unsigned_batch;
 
 use super::*;
 
 const GENESIS: Genesis = Genesis([1; 16]);
 
-/// A batch with one record, and without signatures.
 fn batch(number: u64) -> SealedBatch {
-    let attestation = Attestation {
-        cluster: ClusterId { id: "lab".into(), genesis: GENESIS },
-        batch: number,
-        attempt: 0,
-        set_version: 1,
-        policy: Digest([2; 32]),
-        first_sequence: number,
-        count: 1,
-        root: Digest([3; 32]),
-    };
-    SealedBatch {
-        log_index: LogIndex(number),
-        previous: LogIndex(number - 1),
-        ordered_ms: 1,
-        certificate: Certificate { attestation, signatures: Vec::new(), times: None },
-        verdicts: vec![Verdict::Signed],
-        records: vec![Record::new(NodeId([4; 32]), number.to_be_bytes().into(), None).into()],
-    }
+    unsigned_batch(GENESIS, number, "")
 }
 
 /// A pack with the records 3, 2 and 1.
@@ -40,37 +21,55 @@ fn saved(folder: &Path, bytes: &[u8]) -> RecordFile {
     RecordFile { path, start: 0 }
 }
 
-fn intact_batches(file: &RecordFile) -> Vec<SealedBatch> {
-    file.frames().unwrap().filter_map(|frame| file.batch_at(frame.unwrap().offset).unwrap()).collect()
+fn read(file: &RecordFile) -> (Vec<SealedBatch>, Section) {
+    let mut batches = Vec::new();
+    let section = file.read(&mut |frame, batch| {
+        assert_eq!(file.batch_at(frame.offset)?.as_ref(), Some(&batch));
+        batches.push(batch);
+        Ok(())
+    });
+    (batches, section.unwrap())
 }
 
 #[test]
 fn a_flipped_bit_is_found_and_costs_at_most_one_batch() {
     let folder = tempfile::tempdir().unwrap();
     let bytes = pack();
-    let whole = saved(folder.path(), &bytes);
-    whole.verify().unwrap();
-    assert_eq!(intact_batches(&whole), [3, 2, 1].map(batch));
+    let whole = Section { records: RecordSet::of(GENESIS, 1..=3), is_damaged: false };
+    assert_eq!(read(&saved(folder.path(), &bytes)), ([3, 2, 1].map(batch).into(), whole));
 
     for at in SECTION_START.len()..bytes.len() {
         let mut flipped = bytes.clone();
         flipped[at] ^= 1;
-        let file = saved(folder.path(), &flipped);
 
-        let left = intact_batches(&file);
+        let (left, section) = read(&saved(folder.path(), &flipped));
         assert!(left.len() >= 2 && left.iter().all(|read| *read == batch(read.number())), "byte {at}");
-        assert!(file.verify().is_err(), "byte {at}");
+        assert!(section.is_damaged && section.records.len() == left.len() as u64, "byte {at}");
     }
 }
 
 #[test]
-fn a_file_that_is_cut_off_lists_only_its_whole_batches() {
+fn a_file_that_is_cut_off_has_only_its_whole_batches() {
     let folder = tempfile::tempdir().unwrap();
     let bytes = pack();
+    let frame_bytes = write_frames(&[batch(1)]).len();
     for len in 0..bytes.len() {
-        let file = saved(folder.path(), &bytes[..len]);
-        let whole: RecordSet = intact_batches(&file).iter().map(|read| (GENESIS, read.sequences())).collect();
-        assert_eq!(file.stored().unwrap(), whole, "{len} bytes");
-        assert!(file.verify().is_err(), "{len} bytes");
+        let (_, section) = read(&saved(folder.path(), &bytes[..len]));
+        let whole = (len.saturating_sub(SECTION_START.len()) / frame_bytes).min(3);
+        assert!(section.is_damaged && section.records.len() == whole as u64, "{len} bytes");
     }
+}
+
+#[test]
+fn files_of_other_programs_are_no_packs() {
+    let folder = tempfile::tempdir().unwrap();
+    let records = folder.path().join(PACK_FOLDER);
+    fs::create_dir(&records).unwrap();
+    for name in ["pack.01.records", "._pack.01.records", "my.records", "pack.01"] {
+        fs::write(records.join(name), "").unwrap();
+    }
+    assert_eq!(
+        RecordFile::packs_of(folder.path()).unwrap(),
+        [RecordFile { path: records.join("pack.01.records"), start: 0 }]
+    );
 }

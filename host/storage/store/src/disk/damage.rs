@@ -32,7 +32,10 @@ impl FileKind {
                 replace_super!(),
                 ". If no other super has the data, run `pingward cluster restore` with a backup"
             ),
-            Self::Records => "start the node without this file, and it fetches the records again",
+            Self::Records => {
+                "while the node runs, make a backup with `pingward cluster backup FILE`, because it may have the last copy \
+                 of some records. Then start it without this file, and it fetches them again"
+            }
         }
     }
 

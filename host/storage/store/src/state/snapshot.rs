@@ -7,14 +7,15 @@
 //! Invariant: a snapshot is installed in a single transaction, which begins only when all bytes were received and their
 //! digest matches. Even after a crash, the store has either the old state or the new one.
 
+mod backup;
 mod load;
 mod pack;
 mod record_state;
 
 use std::fmt::Display;
-use std::fs::File;
 use std::io::{self, Read};
 
+pub use backup::{Backup, BackupError, BackupProgress, BackupStep};
 use kernel::base::hasher::Hasher;
 use kernel::{ClusterId, FeatureLevel};
 use minicbor::{Decode, Encode};
@@ -22,7 +23,7 @@ pub(crate) use pack::{SnapshotPacker, SnapshotView};
 use redb::{ReadableDatabase as _, TableHandle as _};
 
 use crate::Store;
-use crate::disk::encoding::{decode, each_u64_row, encode};
+use crate::disk::encoding::{each_u64_row, encode};
 use crate::disk::file_format::{self, HistoryBytes};
 use crate::disk::tables::{
     ANSWERED, ATTACHMENTS, BANS, BATCHES, BytesTable, CHANGES, COLUMNS, COMPONENTS, CONTENTS, DAY_POINTS, DAYS,
@@ -158,20 +159,10 @@ impl Store {
         last: Option<LogPosition>,
     ) -> Result<LastApplied, StoreError> {
         let head = check_expected(spool, cluster, last)?;
-        self.replace(spool, head)
+        self.replace(&mut SpoolReader::new(spool), head)
     }
 
-    /// Restores a backup into this store, which must be empty. The store then has the state of the backup's cluster,
-    /// and no log. The caller must then commit an entry that starts a new incarnation of the cluster, with
-    /// [`Store::commit`].
-    pub fn restore_backup(&self, backup: &Backup) -> Result<LastApplied, StoreError> {
-        if self.last_applied()? != LastApplied::default() || !self.cluster()?.id.is_empty() {
-            return Err(not_a_snapshot("this store is not empty"));
-        }
-        self.replace(&backup.spool, backup.head.clone())
-    }
-
-    fn replace(&self, spool: &Spool, head: Head) -> Result<LastApplied, StoreError> {
+    fn replace(&self, snapshot: &mut dyn Read, head: Head) -> Result<LastApplied, StoreError> {
         // Queued results are older than the snapshot, and must not be written after it.
         self.checkpoint()?;
         let transaction = crate::disk::begin(&self.database)?;
@@ -190,7 +181,7 @@ impl Store {
         transaction.delete_table(PROFILE_UPDATES)?;
 
         crate::disk::tables::create_all(&transaction)?;
-        load::store_rows(&transaction, spool)?;
+        load::store_rows(&transaction, snapshot)?;
         file_format::raise_format(&transaction, FeatureLevel(u32::from(head.format - WITHOUT_LEVELS)))?;
         last_applied::write(&transaction, head.last_applied.clone(), false)?;
         file_format::set_history(&transaction, head.history)?;
@@ -235,82 +226,6 @@ impl Store {
     }
 }
 
-/// A snapshot in a file. It was read completely, and its digest matches.
-#[derive(Debug)]
-pub struct Backup {
-    spool: Spool,
-    head: Head,
-}
-
-impl Backup {
-    /// The first bytes of every backup.
-    pub const MAGIC: &'static [u8] = MAGIC;
-
-    /// Reads and checks the whole snapshot, but not the [records](crate::backup_records) that may follow it.
-    ///
-    /// # Errors
-    /// [`StoreError::NotASnapshot`]: the file is not a snapshot, is incomplete, or was created by a newer release.
-    pub fn read(file: File) -> Result<Self, StoreError> {
-        let spool = Spool::of_file(file).map_err(not_a_snapshot)?;
-        if let Some(len) = record_state::len_before_records(&spool) {
-            spool.end_at(len);
-        }
-        Self::of_spool(spool)
-    }
-
-    /// The cluster that a file names. Only its head is read, so the file may be damaged.
-    pub fn cluster_of(file: File) -> Result<ClusterId, StoreError> {
-        let spool = Spool::of_file(file).map_err(not_a_snapshot)?;
-        Ok(read_head(&mut SpoolReader::new(&spool))?.cluster)
-    }
-
-    /// Like [`Self::read`], for a snapshot of a store.
-    pub fn of_spool(spool: Spool) -> Result<Self, StoreError> {
-        // The first read packs the snapshot of a store. Only then is its length known.
-        spool.read(0, 1).map_err(not_a_snapshot)?;
-        let head = check(&spool)?;
-        if head.cluster.id.is_empty() {
-            return Err(not_a_snapshot("it was created before its super had a cluster"));
-        }
-
-        // Unknown tables are rejected before anything is written.
-        for_each_row(&spool, &mut |table, _, _| {
-            if table < TABLES.len() { Ok(()) } else { Err(unknown_table()) }
-        })?;
-        Ok(Self { spool, head })
-    }
-
-    /// The cluster whose state the backup contains.
-    pub const fn cluster(&self) -> &ClusterId {
-        &self.head.cluster
-    }
-
-    /// The release that created it.
-    pub fn release(&self) -> &str {
-        &self.head.release
-    }
-
-    /// Position of the last log entry that was applied to the state in the backup.
-    pub const fn applied(&self) -> Option<LogPosition> {
-        self.head.last_applied.applied
-    }
-
-    /// The group of supers at that position.
-    pub const fn members(&self) -> &crate::Membership {
-        &self.head.last_applied.membership
-    }
-
-    /// Its size in bytes, without any records.
-    pub fn len(&self) -> u64 {
-        self.spool.len()
-    }
-
-    /// Always `false`, because every backup has a head.
-    pub fn is_empty(&self) -> bool {
-        self.spool.is_empty()
-    }
-}
-
 fn hash_row(digest: &mut Hasher, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
     digest.update([1]);
     for part in [key, value] {
@@ -322,6 +237,14 @@ fn hash_row(digest: &mut Hasher, key: &[u8], value: &[u8]) -> Result<(), StoreEr
 
 fn not_a_snapshot(what: impl Display) -> StoreError {
     StoreError::NotASnapshot { what: what.to_string() }
+}
+
+fn read_failed(error: io::Error) -> StoreError {
+    if error.kind() == io::ErrorKind::UnexpectedEof {
+        not_a_snapshot("it ends too early")
+    } else {
+        not_a_snapshot(error)
+    }
 }
 
 fn unknown_table() -> StoreError {
@@ -381,12 +304,16 @@ fn check_digest(spool: &Spool) -> Result<(), StoreError> {
     Ok(())
 }
 
-fn read_head(from: &mut dyn Read) -> Result<Head, StoreError> {
+fn read_head_bytes(from: &mut dyn Read) -> Result<Vec<u8>, StoreError> {
     if read_bytes(from, MAGIC.len(), MAGIC.len())? != MAGIC {
         return Err(not_a_snapshot("it does not begin with the magic bytes of a snapshot"));
     }
     let len = read_number(from)?;
-    let bytes = read_bytes(from, len, HEAD_MAX)?;
+    read_bytes(from, len, HEAD_MAX)
+}
+
+fn read_head(from: &mut dyn Read) -> Result<Head, StoreError> {
+    let bytes = read_head_bytes(from)?;
 
     // First read only the fields that every format has, so that unknown fields of a newer format cause no error here.
     let mut decoder = minicbor::Decoder::new(&bytes);
@@ -398,24 +325,19 @@ fn read_head(from: &mut dyn Read) -> Result<Head, StoreError> {
              {FORMAT}: upgrade this node"
         )));
     }
-    decode(TABLE, "head", &bytes)
+    minicbor::decode(&bytes).map_err(not_a_snapshot)
 }
 
 /// Receives a row: position of its table, key, value.
 type TakeRow<'a> = dyn FnMut(usize, Vec<u8>, Vec<u8>) -> Result<(), StoreError> + 'a;
 
-/// Passes every row to `take_row`.
-fn for_each_row(spool: &Spool, take_row: &mut TakeRow<'_>) -> Result<(), StoreError> {
-    read_rows(&mut SpoolReader::new(spool), take_row)
-}
-
-/// Reads a snapshot up to its digest.
-fn read_rows(from: &mut dyn Read, take_row: &mut TakeRow<'_>) -> Result<(), StoreError> {
-    read_head(from)?;
+/// Reads a snapshot up to its digest, and passes every row to `take_row`.
+fn read_rows(from: &mut dyn Read, take_row: &mut TakeRow<'_>) -> Result<Head, StoreError> {
+    let head = read_head(from)?;
     loop {
         let table = read_bytes(from, 1, 1)?.first().copied().unwrap_or(END);
         if table == END {
-            return Ok(());
+            return Ok(head);
         }
 
         let key_len = read_number(from)?;
@@ -428,7 +350,7 @@ fn read_rows(from: &mut dyn Read, take_row: &mut TakeRow<'_>) -> Result<(), Stor
 
 fn read_number(from: &mut dyn Read) -> Result<usize, StoreError> {
     let mut bytes = [0; 4];
-    from.read_exact(&mut bytes).map_err(not_a_snapshot)?;
+    from.read_exact(&mut bytes).map_err(read_failed)?;
     Ok(u32::from_be_bytes(bytes) as usize)
 }
 
@@ -437,7 +359,7 @@ fn read_bytes(from: &mut dyn Read, len: usize, max: usize) -> Result<Vec<u8>, St
         return Err(not_a_snapshot(format!("a part has {len} bytes, more than {max}")));
     }
     let mut bytes = vec![0; len];
-    from.read_exact(&mut bytes).map_err(not_a_snapshot)?;
+    from.read_exact(&mut bytes).map_err(read_failed)?;
     Ok(bytes)
 }
 

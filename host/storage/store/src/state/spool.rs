@@ -203,17 +203,22 @@ impl SpoolStream {
 }
 
 /// Reads a spool from the beginning, in pieces.
-#[derive(Debug)]
 pub(crate) struct SpoolReader<'a> {
     spool: &'a Spool,
+    /// Gets the offset after each piece.
+    report: &'a dyn Fn(u64),
     offset: u64,
     piece: Vec<u8>,
     at: usize,
 }
 
 impl<'a> SpoolReader<'a> {
-    pub(crate) const fn new(spool: &'a Spool) -> Self {
-        Self { spool, offset: 0, piece: Vec::new(), at: 0 }
+    pub(crate) fn new(spool: &'a Spool) -> Self {
+        Self::reporting(spool, &|_| ())
+    }
+
+    pub(crate) fn reporting(spool: &'a Spool, report: &'a dyn Fn(u64)) -> Self {
+        Self { spool, report, offset: 0, piece: Vec::new(), at: 0 }
     }
 
     /// The number of bytes that were returned.
@@ -228,6 +233,7 @@ impl io::Read for SpoolReader<'_> {
             self.piece = self.spool.read(self.offset, PIECE_BYTES)?;
             self.offset += self.piece.len() as u64;
             self.at = 0;
+            (self.report)(self.offset);
         }
 
         let available = self.piece.get(self.at..).unwrap_or_default();

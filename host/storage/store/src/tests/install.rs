@@ -370,7 +370,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     assert_eq!((backup.cluster(), backup.applied()), (&cluster(&player), expected.applied));
 
     let other = Store::open(&Disk::memory(), PLENTY).unwrap();
-    other.restore_backup(&backup).unwrap();
+    other.restore_backup(&backup, &()).unwrap();
     let mut state = other.load().unwrap();
     assert_eq!(state, player.state);
 
@@ -393,7 +393,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
     );
     assert_eq!(other.cluster().unwrap().genesis, Genesis([99; 16]));
 
-    let again = other.restore_backup(&backup);
+    let again = other.restore_backup(&backup, &());
     assert!(matches!(again, Err(StoreError::NotASnapshot { .. })), "{again:?}");
     assert_eq!(other.load().unwrap(), state, "existing data is never overwritten");
 }

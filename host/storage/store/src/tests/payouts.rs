@@ -61,7 +61,7 @@ fn payouts_outlive_history_and_are_in_snapshots_keyframes_and_backups() {
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(&snapshot.read(0, snapshot.len() as usize).unwrap()).unwrap();
     file.rewind().unwrap();
-    restored.restore_backup(&Backup::read(file).unwrap()).unwrap();
+    restored.restore_backup(&Backup::read(file).unwrap(), &()).unwrap();
 
     for store in [&emptied, &queued, &installed, &restored] {
         assert_eq!(store.load().unwrap(), *state);

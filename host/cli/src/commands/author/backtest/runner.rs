@@ -9,6 +9,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use commands::failure::Failure;
+use commands::progress::progress_bar;
 use kernel::policies::interface::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Run, Step};
 use kernel::{Command, State};
@@ -16,7 +17,6 @@ use parking_lot::Mutex;
 use policy::Purpose;
 
 use super::candidates::Library;
-use crate::progress_bar::progress_bar;
 
 /// Most rounds in a batch: enough to keep a run's state in the processor's cache, and few enough for a steady bar.
 const BATCH_ROUNDS: usize = 16;

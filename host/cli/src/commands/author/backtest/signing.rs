@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::num::NonZeroUsize;
 
 use commands::failure::Failure;
+use commands::progress::progress_bar;
 use commands::text::NONE;
 use kernel::records::certificate::Verdict;
 use kernel::records::review::RecordFault;
@@ -17,7 +18,6 @@ use super::history::History;
 use super::plot::Plot;
 use super::runner::{in_parallel, machine_fault};
 use super::{ACTIVE, Results};
-use crate::progress_bar::progress_bar;
 
 /// Batches that are in memory at a time.
 const BATCHES: usize = 32;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use api::action::ActionKind;
 use api::view::{PayoutTerms, PayoutView, non_empty};
 use commands::client::printable;
+use commands::records::backup_contents::BackupContents;
 use commands::text::{Columns, field, pairs, pluralize, time};
 use kernel::MemberNumber;
 use kernel::points::payout::Payout;
@@ -18,7 +19,7 @@ use crate::commands::operator::payout::price_text;
 /// A restore issues points to every node that earned since the backup, and a grant stands out among the largest sums.
 const SHOWN_REISSUED: usize = 20;
 
-pub(super) fn to_json(result: &AuditResult, verdict: &str) -> Value {
+pub(super) fn to_json(result: &AuditResult, records: Option<&BackupContents>, verdict: &str) -> Value {
     let totals = result.totals;
     let difference = result.difference.as_ref().map(|found| {
         json!({
@@ -37,6 +38,7 @@ pub(super) fn to_json(result: &AuditResult, verdict: &str) -> Value {
         "unchecked_owner_requests": totals.owner_requests, "signed_requests": totals.signed_requests,
         "forgeries": totals.forgeries, "payouts": totals.payouts, "restores": totals.restores,
         "members": result.members, "wallets": result.wallets,
+        "records": records.map(|records| json!({ "saved": records.intact.len(), "lacking": records.lacking.len() })),
     });
     if let (Some(report), Value::Object(books)) = (report.as_object_mut(), books_json(result)) {
         report.extend(books);
@@ -187,7 +189,7 @@ fn payout_text(payout: &Payout, derived: i64) -> String {
     pairs(&rows)
 }
 
-pub(super) fn text(result: &AuditResult, verdict: &str) -> String {
+pub(super) fn text(result: &AuditResult, records: Option<&BackupContents>, verdict: &str) -> String {
     let totals = result.totals;
     let start = match result.trusted_until.0 {
         0 => "the creation of the cluster".into(),
@@ -207,6 +209,11 @@ pub(super) fn text(result: &AuditResult, verdict: &str) -> String {
         ("policy calls", format!("{} repeated, {} recorded as faults", totals.policy_calls, totals.faults)),
         ("statements", format!("{} confirmed", totals.statements)),
     ]);
+
+    rows.extend(records.filter(|records| !records.due().is_empty()).map(|records| {
+        let remark = if records.is_state_only { "; the backup was made without records" } else { "" };
+        ("sealed records", format!("{} of {} are intact{remark}", records.intact.len(), records.due().len()))
+    }));
 
     if let Some(statement) = &result.statement {
         let remark = if statement.round > result.trusted_until { "" } else { ", not derived" };

@@ -1,16 +1,16 @@
 //! Writes a backup of a cluster to a file, and reports it to the cluster.
 
+mod disk;
+mod draft;
 mod folder;
+mod history;
 mod packs;
 mod records;
 
-use std::fs::File;
-use std::io::{self, BufReader, Write as _};
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api::directory::Directory;
 use api::request::StoredBackup;
 use clap::Args;
 use commands::client::ApiClient;
@@ -21,14 +21,14 @@ use commands::options::source::ReadLevel;
 use commands::text::{field, note, pluralize};
 use http::Method;
 use jiff::Timestamp;
-use kernel::State;
+use kernel::supers::backup::rotation::Grade;
 use serde_json::json;
-use supernode::restore::open_backup;
 use tokio::time::timeout;
 
+use self::disk::Disk;
+use self::draft::{Draft, Job};
 use self::folder::{BackupFolder, may_replace};
 use self::records::SavedRecords;
-use super::restore::restore_failure;
 
 /// Without a limit, the report would wait for the first round of a new cluster, which can take an hour.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -39,13 +39,16 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// reveals all that the cluster knows about its nodes. `pingward cluster restore` creates a cluster from it. A pipe gets
 /// the bytes as they arrive, so only the exit code says that they are complete; `pingward audit FILE` verifies them.
 ///
-/// The super fetches the records from the validators. With --keep, all backups share the folder `records`, and each run
-/// copies only the new ones. If records cannot be fetched, or would take the disk's reserve, the command saves the rest,
-/// names the gap, and fails. Such a backup replaces only a previous one with a gap, and costs no saved record.
-/// With --force, it otherwise goes to FILE.incomplete.
+/// The super fetches the records from the validators. With --keep, all backups share the folder `records`. Each run reads
+/// it, and copies what is new, damaged or missing. If records cannot be fetched, or the disk has no space for them, the
+/// command saves the rest, names the gap, and fails. Such a backup replaces only a previous one with a gap, and costs no
+/// saved record. With --force, it otherwise goes to FILE.incomplete.
 ///
-/// The cluster records the time for `pingward doctor` and the metrics, except after a gap, and with `--read local`, whose
-/// state may be old.
+/// If the cluster has sealed other records under the folder's numbers, as after the return of an old disk, the command
+/// saves only the state, and fails until you move the folder away.
+///
+/// The cluster records the time for its alerts, `pingward doctor` and the metrics, except after a failure, and with
+/// `--read local`, whose state may be old.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward cluster backup lab.backup
@@ -84,49 +87,31 @@ impl Backup {
 
         let api = self.connection.operator_api()?;
         let mut folder = self.keep.map(|keep| BackupFolder::open(&self.file, keep)).transpose()?;
-        let mut file = match &folder {
-            Some(folder) => folder.next_file(Timestamp::now()),
-            None => self.file.clone(),
-        };
-
+        let file = folder.as_ref().map_or_else(|| self.file.clone(), |folder| folder.next_file(Timestamp::now()));
         let destination = Destination::find(&file, Existing::ReplaceIf(self.force))?;
         if destination.is_terminal() {
             return Err(Failure::usage("a backup is not text", "name a file, or pipe it into another program"));
         }
 
-        let mut writer = destination.begin()?;
-        let (state, backup) = download_state(&api, &route, &mut writer).await.map_err(closed_pipe_fails)?;
-        let records = if self.no_records {
-            SavedRecords::default()
-        } else {
-            let saving = records::save(&api, &state, &mut writer, folder.as_ref().map(BackupFolder::path));
-            Box::pin(saving).await.map_err(closed_pipe_fails)?
-        };
+        let data_dir = self.connection.selected_config()?.map(|config| config.data_dir);
+        let disk = Disk::of(destination.file(), data_dir.as_deref());
+        let job =
+            Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records: !self.no_records };
+        let draft = Box::pin(job.write(folder.as_mut())).await.map_err(closed_pipe_fails)?;
+        let Draft { writer, state, backup, mut records } = draft;
 
         let bytes = writer.bytes();
-        let has_gap = !records.gap.is_empty();
-        let mut remark = String::new();
-        match destination.file() {
-            Some(older) if has_gap && older.exists() && !may_replace(older, &records.gap) => {
-                file = older.with_added_extension("incomplete");
-                writer.commit_as(&file)?;
-                remark = format!(
-                    "the name ends in .incomplete, because this backup lacks records and must not replace {}\n",
-                    older.display()
-                );
-            }
-            Some(_) | None => writer.commit()?,
-        }
-
+        let (file, remark) = commit(writer, &destination, &records)?;
         let cluster = state.meta.cluster.to_string();
-        if !has_gap && !matches!(self.read, Some(ReadLevel::Local)) && !destination.is_device() {
+        let grade = Grade::from(records.outcome);
+        if grade == Grade::Complete && !matches!(self.read, Some(ReadLevel::Local)) && !destination.is_device() {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }
-        let rotated = folder.as_mut().map_or(Ok(()), |folder| self.rotate(folder, &state, has_gap));
+        let rotated = folder.as_mut().map_or(Ok(()), |folder| folder.rotate(&state, grade, records.packs.take()));
 
         let location = file.display().to_string();
         let applied = backup.as_ref().and_then(|backup| backup.applied()).map(|applied| applied.index);
-        let due = state.records_to_back_up().without(&records.given_up).len();
+        let due = state.records_to_back_up().records.without(&records.given_up).len();
         let summary = json!({
             "file": location, "bytes": bytes, "cluster": cluster, "applied": applied,
             "release": backup.as_ref().map(|backup| backup.release()),
@@ -138,47 +123,24 @@ impl Backup {
 
         // A closed output must not hide a gap.
         let shown = destination.report(self.connection.output, &summary, text);
-        records.result().and(rotated).and(shown)
-    }
-
-    /// Deletes old backups of this cluster, also those from before its restores, and the records that only they needed.
-    fn rotate(&self, folder: &mut BackupFolder, state: &State, has_gap: bool) -> Result<(), Failure> {
-        let directory = Directory::of(state, 0);
-        let foreign = folder.rotate(has_gap, |file| {
-            let cluster = File::open(file).ok().and_then(|file| store::Backup::cluster_of(file).ok());
-            cluster.is_some_and(|cluster| directory.has_incarnation(&cluster.to_string()))
-        })?;
-
-        warn_of_foreign(&foreign);
-        if self.no_records { Ok(()) } else { folder.delete_records(state.given_up_records()) }
+        records.result(&self.file).and(rotated).and(shown)
     }
 }
 
-/// Writes the snapshot, and returns what it says about records. A file is also read back and verified.
-async fn download_state(
-    api: &ApiClient,
-    route: &str,
-    writer: &mut Writer<'_>,
-) -> Result<(State, Option<store::Backup>), Failure> {
-    let failed = |error: io::Error| Failure::plain(format!("cannot read the backup while it arrives: {error}"));
+/// Gives the backup its name. Returns that name, and a line that explains an unusual one.
+fn commit(writer: Writer<'_>, destination: &Destination, records: &SavedRecords) -> Result<(PathBuf, String), Failure> {
+    let is_protected = |older: &&Path| !records.gap.is_empty() && older.exists() && !may_replace(older, &records.gap);
+    let Some(older) = destination.file().filter(is_protected) else {
+        return writer.commit().map(|()| (destination.path().into(), String::new()));
+    };
 
-    // A stream cannot be read back, so a thread reads the bytes on their way.
-    let (pipe, mut to_reader) = io::pipe().map_err(failed)?;
-    let reading = tokio::task::spawn_blocking(move || {
-        let mut pipe = BufReader::new(pipe);
-        let state = store::Backup::read_record_state(&mut pipe);
-        io::copy(&mut pipe, &mut io::sink()).map(|_| state)
-    });
-
-    api.download(route, &mut |piece| writer.write(piece).and_then(|()| to_reader.write_all(piece).map_err(failed)))
-        .await?;
-    drop(to_reader);
-
-    let backup = writer.draft().map(open_backup).transpose().map_err(restore_failure)?;
-    let state = reading.await.unwrap_or_else(|panic| Err(io::Error::other(panic))).map_err(failed)?;
-    let state =
-        state.map_err(|error| Failure::new(error.to_string(), "use the super's release of pingward, and retry"))?;
-    Ok((state, backup))
+    let file = older.with_added_extension("incomplete");
+    writer.commit_as(&file)?;
+    let older = older.display();
+    Ok((
+        file,
+        format!("the name ends in .incomplete, because this backup lacks records and must not replace {older}\n"),
+    ))
 }
 
 /// `due` is the number of records that the state lists.
@@ -188,17 +150,6 @@ fn records_text(records: &SavedRecords, due: u64) -> String {
     }
     let due = pluralize(&due, "sealed record", "sealed records");
     format!("it has {} of {due}; this run has copied {}\n", records.saved.len(), records.copied)
-}
-
-fn warn_of_foreign(foreign: &[PathBuf]) {
-    if let Some(newest) = foreign.last() {
-        note(&format!(
-            "warning: kept {} of another cluster, or unreadable, such as {}. If this super has lost its data, restore the \
-             newest of them; otherwise move them away",
-            pluralize(&foreign.len(), "backup that is", "backups that are"),
-            newest.display()
-        ));
-    }
 }
 
 /// Other commands succeed if their reader has had enough, but a part of a backup is worthless.

@@ -1,5 +1,6 @@
 //! Restores a cluster from a backup.
 
+mod missing_files;
 mod records;
 
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use api::text::shell_word;
 use clap::Args;
 use commands::failure::Failure;
 use commands::options::output::OutputOptions;
+use commands::progress::BackupBar;
 use commands::setup::start_command;
 use commands::text::{field, note, pluralize, write_note};
 use kernel::records::validators::Validator;
@@ -17,6 +19,7 @@ use serde_json::{Value, json};
 use supernode::restore;
 use supernode::restore::{Previous, RestoreError, RestoreOptions};
 
+use self::missing_files::MissingFiles;
 use self::records::BackupRecords;
 use super::confirm_restore::{Length, has_used_files, report_text};
 
@@ -34,6 +37,7 @@ use super::confirm_restore::{Length, has_used_files, report_text};
 /// listed as lost. Named operators, invitations and join tokens are not restored. The cluster closes no payout until an
 /// admin runs `pingward cluster confirm-restore`.
 ///
+/// The command names the files that the config needs and this machine lacks, and the sealed records that the backup lacks.
 /// If the validators have lost their records too, `pingward record import FILE` on one of them brings those back.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -73,14 +77,20 @@ impl Restore {
             None if self.no_previous => Previous::None,
             None => Previous::Beside,
         };
+        // The restore creates a key if there is none.
+        let missing = MissingFiles::of(&config);
+
+        let bar = BackupBar::default();
         let options = RestoreOptions {
             backup: self.file.as_deref(),
             previous,
             replaces: self.replace,
             keeps_supers: self.keep_supers,
             is_forced: self.force,
+            progress: Some(&bar),
         };
         let restored = Box::pin(restore::restore(&config, options, system_time_ms())).await.map_err(restore_failure)?;
+        drop(bar);
 
         restored.warnings.iter().for_each(|warning| note(&format!("warning: {warning}")));
         if let Some(folder) = &restored.archived {
@@ -129,10 +139,13 @@ impl Restore {
                  empty disk; if you expected more, do not start this super, and restore an older backup",
             );
         }
+        missing.warn();
         note("the cluster closes no payout until an admin runs `pingward cluster confirm-restore`");
 
-        let records =
-            self.file.as_deref().map(|file| BackupRecords::find(file, restored.snapshot_bytes, &restored.records));
+        let records = self
+            .file
+            .as_deref()
+            .map(|file| BackupRecords::find(file, restored.snapshot_bytes, restored.records.clone()));
 
         let validator = |it: &Validator| json!({ "node": it.node.to_string(), "name": it.name, "address": it.address });
         let dropped: Vec<Value> = restored.dropped_validators.iter().map(validator).collect();
@@ -141,7 +154,7 @@ impl Restore {
             "node": restored.node.to_string(), "data_dir": config.data_dir.display().to_string(), "report": report,
             "other_supers": others, "silent_supers": silent, "dropped_validators": dropped,
             "backup": contents_json(restored.backup), "contents": contents_json(restored.contents),
-            "records": records.as_ref().map(BackupRecords::to_json),
+            "records": records.as_ref().map(BackupRecords::to_json), "missing_files": missing.to_json(),
         });
         self.output.print(&summary, |_| {
             format!(
@@ -182,7 +195,7 @@ fn add_command(Validator { node, name, address, .. }: &Validator, config: &Path)
     format!("pingward validators add {node}@{}{name} --config {config}", shell_word(address))
 }
 
-pub fn restore_failure(error: RestoreError) -> Failure {
+fn restore_failure(error: RestoreError) -> Failure {
     let location = error.file().map(|file| file.display().to_string());
     let is_usage_error = matches!(error, RestoreError::Role { .. } | RestoreError::Memory { .. });
     Failure { location, hint: error.hint(), is_usage_error, ..Failure::plain(error.to_string()) }

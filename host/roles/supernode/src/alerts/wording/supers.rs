@@ -13,6 +13,7 @@ use net::listen::certificate::ServedCertificate;
 use raft::{DistantMember, Exclusion, Member};
 
 use super::Wording;
+use crate::alerts::backup::OldBackup;
 use crate::alerts::clock::{Clocks, TimeJump, WrongClock};
 use crate::alerts::expiry::{ExpiringCertificate, ExpiringToken};
 use crate::alerts::forgeries::{Forger, ForgeryStatus};
@@ -271,6 +272,26 @@ impl Wording for FailingHook {
 impl Wording for ShortHistory<'_> {
     fn alert(&self) -> Alert {
         HistoryReach::from(self.0).warning.expect("a limit that is too low has a warning")
+    }
+}
+
+impl Wording for OldBackup {
+    fn alert(&self) -> Alert {
+        let summary = match self.last_ms {
+            Some(ms) => format!(
+                "the last complete backup is from {}, more than {} ago",
+                format_utc(ms),
+                pluralize(&self.max_age_hours, "hour", "hours")
+            ),
+            None => "the cluster has had no complete backup since it was created or restored".into(),
+        };
+        let hint = hint![
+            "run ",
+            BackUpCluster,
+            ", and check the timer of the daily backup. With the Debian package, the journal of pingward-backup@NAME says \
+             why it fails"
+        ];
+        AlertCode::BackupOld.alert(summary, hint)
     }
 }
 

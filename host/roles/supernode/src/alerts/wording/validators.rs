@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use api::action::ActionKind::*;
 use api::action::{Action, Machine};
 use api::hint;
-use api::view::{Alert, AlertCode, lost_history_hint};
+use api::view::{Alert, AlertCode, back_up_first, lost_history_hint, records_file_gone_hint};
 use kernel::base::format::pluralize;
 
 use super::Wording;
@@ -52,7 +52,9 @@ impl Wording for MissingValidators<'_> {
         let failing = format!("validators that cannot write their records: {}", unwritable.join(", "));
         let repair = hint![
             Action::from(Doctor).on(Machine::Validator),
-            " on a validator that cannot write shows why: free space on a full disk, and restart one whose files are gone"
+            " on a validator that cannot write shows why: free space on a full disk. If its files are gone, ",
+            back_up_first(),
+            ", and then restart it"
         ];
         let (who, hint) = match (names.is_empty(), unwritable.is_empty()) {
             (_, true) => (absent, hint),
@@ -99,13 +101,7 @@ impl Wording for GoneRecords<'_> {
         let effect = if self.cannot_write { ", so it signs no records" } else { "" };
         let summary =
             format!("the file of records of the validator {name} was deleted or replaced while it runs{effect}");
-        let hint = hint![
-            "if the file was only moved, put it back. Otherwise restart that validator, which then copies the records from \
-             the others; ",
-            ListValidators,
-            " shows whether they have them"
-        ];
-        AlertCode::ValidatorFileGone.alert(summary, hint).label("name", name)
+        AlertCode::ValidatorFileGone.alert(summary, records_file_gone_hint()).label("name", name)
     }
 }
 
@@ -113,8 +109,12 @@ impl Wording for LowDisks<'_> {
     fn alert(&self) -> Alert {
         AlertCode::ValidatorDiskLow.alert(
             format!("validators are running out of disk space: {}", self.0.join(", ")),
-            "free or add space there, because a validator with a full disk signs nothing. To delete its oldest records \
-             instead, lower its records.keep_bytes and restart it",
+            hint![
+                "free or add space there, because a validator with a full disk signs nothing. To delete its oldest records \
+                 instead, ",
+                back_up_first(),
+                "; then lower its records.keep_bytes and restart it"
+            ],
         )
     }
 }

@@ -1,20 +1,20 @@
 //! Stores the rows of a snapshot. They come in the order of their keys, so they are appended in batches.
 
+use std::io::Read;
 use std::mem::take;
 
 use redb::WriteTransaction;
 
-use super::{TABLES, Table, for_each_row, not_a_snapshot, unknown_table};
-use crate::Spool;
+use super::{TABLES, Table, not_a_snapshot, read_rows, unknown_table};
 use crate::disk::append::append;
 use crate::error::StoreError;
 
 /// The memory at which a batch is stored, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
-pub(super) fn store_rows(transaction: &WriteTransaction, spool: &Spool) -> Result<(), StoreError> {
+pub(super) fn store_rows(transaction: &WriteTransaction, snapshot: &mut dyn Read) -> Result<(), StoreError> {
     let mut batch = Batch::default();
-    for_each_row(spool, &mut |table, key, value| {
+    read_rows(snapshot, &mut |table, key, value| {
         if table != batch.table || batch.bytes >= BATCH_BYTES {
             take(&mut batch).store(transaction)?;
         }

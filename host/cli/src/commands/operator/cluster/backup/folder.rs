@@ -7,25 +7,62 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use api::directory::Directory;
 use commands::failure::Failure;
+use commands::text::{note, pluralize};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use kernel::records::record_set::RecordSet;
-use kernel::supers::backup::rotation::replaced;
+use kernel::supers::backup::inventory::Outcome;
+use kernel::supers::backup::rotation::{Grade, replaced, surplus};
+use kernel::{ClusterId, State};
+use local::files::is_disk_full;
+use store::Backup;
 use store::backup_records::Summary;
 
-use super::packs::Packs;
-use super::records::pack_failure;
+use super::packs::{Packs, delete_drafts, pack_failure};
+use super::records::SavedRecords;
 
 const TIME_AND_SUFFIX: &str = "%Y%m%dT%H%M%SZ.backup";
 
 pub(super) struct BackupFolder {
     path: PathBuf,
     keep: NonZeroUsize,
-    /// The backups from before this run with their numbers, oldest first.
-    earlier: Vec<(u64, PathBuf)>,
+    /// The backups from before this run, oldest first.
+    earlier: Vec<EarlierBackup>,
     _lock: File,
 }
+
+struct EarlierBackup {
+    number: u64,
+    file: PathBuf,
+    bytes: u64,
+    /// `Ok(None)` if its head is damaged, so that nobody can restore it.
+    cluster: io::Result<Option<ClusterId>>,
+    summary: Summary,
+}
+
+impl EarlierBackup {
+    fn read(number: u64, file: PathBuf) -> Self {
+        let cluster = Backup::cluster_of(&file);
+        let bytes = file.metadata().map_or(0, |found| found.len());
+        Self { number, bytes, cluster, summary: summary_of(&file), file }
+    }
+
+    /// Whether it is of this cluster, also from before a restore. A file with a damaged head counts, because it would
+    /// otherwise take the space of a backup for good.
+    fn is_own(&self, directory: &Directory) -> bool {
+        let is_named = |cluster: &ClusterId| directory.has_incarnation(&cluster.to_string());
+        self.cluster.as_ref().is_ok_and(|cluster| cluster.as_ref().is_none_or(is_named))
+    }
+
+    fn grade(&self) -> Grade {
+        if matches!(self.cluster, Ok(None)) { Grade::Incomplete } else { self.summary.grade() }
+    }
+}
+
+/// A rule of [`kernel::supers::backup::rotation`].
+type Rule = fn(&[Grade], Grade, NonZeroUsize) -> Vec<usize>;
 
 impl BackupFolder {
     /// Creates and locks the folder, and deletes the drafts of runs that were killed.
@@ -51,18 +88,20 @@ impl BackupFolder {
             let entry = entry.map_err(failed)?;
             let Ok(name) = entry.file_name().into_string() else { continue };
             if let Some(number) = number_of(&name) {
-                earlier.push((number, entry.path()));
+                earlier.push(EarlierBackup::read(number, entry.path()));
             } else if drafted_name(&name).and_then(number_of).is_some() {
                 delete(&entry.path())?;
             }
         }
-        earlier.sort();
+        earlier.sort_by(|one, next| (one.number, &one.file).cmp(&(next.number, &next.file)));
+        // If the packs are there and cannot be used, the run reports that after it has saved the state.
+        let _ = delete_drafts(path);
 
         Ok(Self { path: path.into(), keep, earlier, _lock: lock })
     }
 
     pub(super) fn next_file(&self, now: Timestamp) -> PathBuf {
-        let number = self.earlier.last().map_or(1, |(number, _)| number.saturating_add(1));
+        let number = self.earlier.last().map_or(1, |last| last.number.saturating_add(1));
         self.path.join(format!("{number:06}-{}", now.strftime(TIME_AND_SUFFIX)))
     }
 
@@ -70,31 +109,86 @@ impl BackupFolder {
         &self.path
     }
 
-    /// Deletes the backups that the next file replaces, so call this once that file is complete. Returns the files that
-    /// stay because they are not the cluster's own.
-    pub(super) fn rotate(&mut self, has_gap: bool, is_own: impl Fn(&Path) -> bool) -> Result<Vec<PathBuf>, Failure> {
-        let (own, foreign): (Vec<_>, Vec<_>) =
-            self.earlier.iter().map(|(_, file)| file.clone()).partition(|file| is_own(file));
-        let gaps: Vec<bool> = own.iter().map(|file| !summary_of(file).gap.is_empty()).collect();
+    /// Whether a run since the cluster's last restore has found the folder's records complete.
+    pub(super) fn has_complete(&self, state: &State) -> bool {
+        self.earlier.iter().any(|backup| {
+            matches!(&backup.cluster, Ok(Some(cluster)) if *cluster == state.meta.cluster)
+                && matches!(backup.summary.outcome, Some(Outcome::Complete(_)))
+        })
+    }
 
-        for file in replaced(&gaps, has_gap, self.keep).into_iter().filter_map(|position| own.get(position)) {
+    /// Deletes what the next file replaces, so call this once that file is on disk. `packs` are those that its run has read.
+    pub(super) fn rotate(&mut self, state: &State, grade: Grade, packs: Option<Packs>) -> Result<(), Failure> {
+        let directory = Directory::of(state, 0);
+        self.delete_backups(&self.select(replaced, &directory, grade))?;
+        self.warn_of_foreign(&directory);
+
+        let Some(packs) = packs.filter(|_| grade == Grade::Complete) else { return Ok(()) };
+        packs.tidy(&self.given_up_by_all(state.given_up_records())).map_err(|error| pack_failure(&error))
+    }
+
+    /// Whether [`Self::make_space`] has anything to delete for a run with this result.
+    pub(super) fn can_make_space(&self, state: &State, records: &SavedRecords) -> bool {
+        let has_damage = records.packs.as_ref().is_some_and(Packs::has_damage);
+        !self.surplus_for(state, records).is_empty() || has_damage && records.outcome != Outcome::OtherHistory
+    }
+
+    /// Deletes the backups beyond the limit, and damaged bytes. The backups stay if they have fewer than `needed_bytes`,
+    /// because one of them may have the newest state.
+    pub(super) fn make_space(
+        &mut self,
+        state: &State,
+        records: SavedRecords,
+        needed_bytes: u64,
+    ) -> Result<(), Failure> {
+        let files = self.surplus_for(state, &records);
+        let chosen = self.earlier.iter().filter(|backup| files.contains(&backup.file));
+        if chosen.map(|backup| backup.bytes).sum::<u64>() >= needed_bytes {
+            self.delete_backups(&files)?;
+        }
+
+        // A pack for which there is still no space keeps its damage, and the next attempt reports the full disk.
+        let packs = records.packs.filter(|_| records.outcome != Outcome::OtherHistory);
+        match packs.map(|packs| packs.tidy(&RecordSet::default())) {
+            Some(Err(error)) if !is_disk_full(&error) => Err(pack_failure(&error)),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn surplus_for(&self, state: &State, records: &SavedRecords) -> Vec<PathBuf> {
+        self.select(surplus, &Directory::of(state, 0), records.outcome.into())
+    }
+
+    /// Applies a rule to the cluster's own backups.
+    fn select(&self, rule: Rule, directory: &Directory, new: Grade) -> Vec<PathBuf> {
+        let own: Vec<&EarlierBackup> = self.earlier.iter().filter(|backup| backup.is_own(directory)).collect();
+        let grades: Vec<Grade> = own.iter().map(|backup| backup.grade()).collect();
+        rule(&grades, new, self.keep).into_iter().filter_map(|position| Some(own.get(position)?.file.clone())).collect()
+    }
+
+    fn delete_backups(&mut self, files: &[PathBuf]) -> Result<(), Failure> {
+        for file in files {
             delete(file)?;
-            self.earlier.retain(|(_, kept)| kept != file);
+            self.earlier.retain(|kept| kept.file != *file);
         }
-        Ok(foreign)
+        Ok(())
     }
 
-    /// Deletes the records that the new backup lists as `given_up`, and that each kept one lists so too.
-    pub(super) fn delete_records(&self, given_up: RecordSet) -> Result<(), Failure> {
-        let unwanted = self.given_up_by_all(given_up);
-        if unwanted.is_empty() {
-            return Ok(());
-        }
-        Packs::open(&self.path).and_then(|packs| packs.delete(&unwanted)).map_err(pack_failure)
-    }
-
+    /// The records that the new backup lists as `given_up`, and each kept one too.
     fn given_up_by_all(&self, given_up: RecordSet) -> RecordSet {
-        self.earlier.iter().fold(given_up, |all, (_, file)| all.intersection(&summary_of(file).given_up))
+        self.earlier.iter().fold(given_up, |all, backup| all.intersection(&backup.summary.given_up))
+    }
+
+    fn warn_of_foreign(&self, directory: &Directory) {
+        let foreign: Vec<&EarlierBackup> = self.earlier.iter().filter(|backup| !backup.is_own(directory)).collect();
+        if let Some(newest) = foreign.last() {
+            note(&format!(
+                "warning: kept {} of another cluster, or unreadable, such as {}. If this super has lost its data, restore \
+                 the newest of them; otherwise move them away",
+                pluralize(&foreign.len(), "backup that is", "backups that are"),
+                newest.file.display()
+            ));
+        }
     }
 }
 
@@ -152,7 +246,7 @@ mod tests {
         assert!(dir.path().join(names[0]).exists(), "the download can still fail");
 
         fs::write(folder.next_file(Timestamp::UNIX_EPOCH), "").unwrap();
-        assert!(folder.rotate(false, |_| true).unwrap().is_empty());
+        folder.rotate(&State::default(), Grade::Complete, None).unwrap();
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);
@@ -183,7 +277,7 @@ mod tests {
             let mut folder = BackupFolder::open(dir.path(), NonZeroUsize::new(2).unwrap()).unwrap();
             let summary = Summary { given_up: first(given_up), ..Summary::default() };
             fs::write(folder.next_file(Timestamp::UNIX_EPOCH), summary.to_bytes()).unwrap();
-            folder.rotate(false, |_| true).unwrap();
+            folder.rotate(&State::default(), Grade::Complete, None).unwrap();
             unwanted.push(folder.given_up_by_all(summary.given_up).len());
         }
         assert_eq!(unwanted, [0, 0, 3, 5]);

@@ -1,29 +1,36 @@
 //! Adds the sealed records to a backup: to its own file, or to the packs of its folder.
 
 use std::io;
-use std::ops::ControlFlow;
 use std::path::Path;
 
 use api::directory::Directory;
 use api::view::{RecordRange, ValidatorsView, to_json};
 use commands::client::ApiClient;
 use commands::failure::Failure;
-use commands::files::{Writer, write_failure};
-use commands::records::backup_copy::{copy, records_of};
-use commands::records::saved::ranges::sequences_text;
-use commands::text::pluralize;
-use kernel::State;
-use kernel::records::budget::reserve_bytes;
+use commands::files::Writer;
+use commands::progress::progress_bar;
+use commands::records::backup_contents::{count_intact, lacking_text};
+use commands::records::backup_copy::{RecordSource, records_of};
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
-use local::disk_space::Space;
+use kernel::supers::backup::inventory::{DueRecords, Inventory, Outcome, Source};
+use kernel::supers::backup::space::Part;
+use kernel::{Digest, State};
+use local::files::is_disk_full;
 use store::backup_records::{RecordFile, SECTION_START, Summary, write_frames};
 
-use super::packs::Packs;
+use super::disk::{Disk, SPACE_HINT};
+use super::folder::BackupFolder;
+use super::history::{History, OTHER_HISTORY, compare};
+use super::packs::{Packs, pack_failure};
+
+const FETCH_HINT: &str = "the backup has everything else; remove the cause, and run the command again. If the validators \
+                          have lost these records, `pingward record import` returns them from an older backup. If no copy \
+                          is left, `pingward record accept-loss` gives them up";
 
 /// What a run has done about the records that its state lists.
-#[derive(Debug, Default)]
 pub(super) struct SavedRecords {
+    pub outcome: Outcome,
     /// The records that the backup has.
     pub saved: RecordSet,
     /// How many of them this run has copied.
@@ -31,73 +38,193 @@ pub(super) struct SavedRecords {
     pub gap: RecordSet,
     /// The records that its state still lists, but that were given up before the run could copy them.
     pub given_up: RecordSet,
+    pub lacks_space: bool,
+    /// `None` without a folder, or if the run has not read its records.
+    pub packs: Option<Packs>,
     /// Sentences that explain the gap.
     causes: Vec<String>,
 }
 
-impl SavedRecords {
-    /// Fails if there is a gap.
-    pub(super) fn result(&self) -> Result<(), Failure> {
-        if self.gap.is_empty() {
-            return Ok(());
+/// The result of a run without records.
+impl Default for SavedRecords {
+    fn default() -> Self {
+        Self {
+            outcome: Outcome::Complete(Digest([0; 32])),
+            saved: RecordSet::default(),
+            copied: 0,
+            gap: RecordSet::default(),
+            given_up: RecordSet::default(),
+            lacks_space: false,
+            packs: None,
+            causes: Vec::new(),
         }
-
-        let count = pluralize(&self.gap.len(), "sealed record", "sealed records");
-        let mut message = format!("the backup lacks {count}: sequences {}", sequences_text(&self.gap, &self.saved));
-        for cause in &self.causes {
-            message.push_str(&format!("\n  {cause}"));
-        }
-
-        let hint = "the backup has everything else; remove the cause, and run the command again. During an \
-                    upgrade, add --no-records. If no copy is left, `pingward record accept-loss` gives these records up";
-        Err(Failure::new(message, hint).with("gap", to_json(&RecordRange::all_of(&self.gap))))
     }
 }
 
-/// Appends the section of records to the snapshot in `writer`. With a `folder`, the records go into its packs.
-pub(super) async fn save(
-    api: &ApiClient,
-    state: &State,
-    writer: &mut Writer<'_>,
-    folder: Option<&Path>,
-) -> Result<SavedRecords, Failure> {
-    if state.sealed_records().is_empty() {
-        return Ok(SavedRecords::default());
+impl SavedRecords {
+    /// Fails unless the backup is complete. `path` is the file or folder that the user has named.
+    pub(super) fn result(&self, path: &Path) -> Result<(), Failure> {
+        let mut failure = match self.outcome {
+            Outcome::Complete(_) => return Ok(()),
+            Outcome::Gap if self.lacks_space => Failure::new(lacking_text(&self.gap, &self.saved), SPACE_HINT),
+            Outcome::Gap => Failure::new(lacking_text(&self.gap, &self.saved), FETCH_HINT),
+            Outcome::Uncompared => Failure::new(
+                "only the state is saved, because no validator sends the folder's newest records for a comparison",
+                FETCH_HINT,
+            ),
+            Outcome::OtherHistory => Failure::new(
+                format!("only the state is saved, because {OTHER_HISTORY}, as after the return of an old disk"),
+                "move the folder away, and also its copies on other machines, and run the command again. Keep the old \
+                 folder: it has the records that the cluster has lost",
+            )
+            .at(path.display().to_string()),
+        };
+
+        self.causes.iter().for_each(|cause| failure.message.push_str(&format!("\n  {cause}")));
+        Err(failure.with("gap", to_json(&RecordRange::all_of(&self.gap))))
     }
+}
 
-    let due = state.records_to_back_up();
-    let directory = Directory::of(state, 0);
-    let start = writer.bytes();
-    writer.write(SECTION_START)?;
+/// Why a copy has ended early.
+enum Stop {
+    NoSpace(String),
+    /// The packs cannot be written. The state is still worth keeping.
+    Packs(io::Error),
+    /// The backup's own file cannot be written.
+    File(Failure),
+}
 
-    let mut copies = Copies::default();
-    match folder {
-        None => copies.append_to_file(api, &directory, &due, writer).await?,
-        // The state is worth keeping even if the packs cannot be written.
-        Some(folder) => {
-            if let Err(failure) = copies.add_to_packs(api, &directory, &due, folder).await {
-                copies.causes.push(failure.message);
-            }
+/// The records of one attempt.
+pub(super) struct RecordCopy<'a> {
+    api: &'a ApiClient,
+    disk: &'a Disk,
+    state: &'a State,
+    directory: Directory,
+    due: DueRecords,
+    inventory: Inventory,
+    /// `None` without a folder.
+    packs: Option<io::Result<Packs>>,
+    history: History,
+}
+
+impl<'a> RecordCopy<'a> {
+    /// Reads what the folder has, and finds out whether that is the cluster's history.
+    pub(super) async fn begin(
+        api: &'a ApiClient,
+        disk: &'a Disk,
+        state: &'a State,
+        folder: Option<&BackupFolder>,
+    ) -> Self {
+        let directory = Directory::of(state, 0);
+        let due = state.records_to_back_up();
+        let mut inventory = Inventory::new(due.clone());
+        let packs = folder.map(|folder| Packs::read(folder.path(), &mut inventory));
+
+        let mut history = History::Other;
+        if !inventory.has_other_history() {
+            let newest = inventory.batches_to_compare(state, folder.is_some_and(|folder| folder.has_complete(state)));
+            history = Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await;
         }
+        if history == History::Other {
+            inventory.reject_shared();
+        }
+        Self { api, disk, state, directory, due, inventory, packs, history }
     }
 
-    let Copies { before, after, mut causes } = copies;
-    let missing = due.clone().without(&after);
-    let given_up = given_up_since(api, &missing).await.unwrap_or_else(|failure| {
-        causes.push(format!("the super cannot say whether they are given up: {}", failure.message));
-        RecordSet::default()
-    });
-    let gap = missing.clone().without(&given_up);
-
-    let stored = if folder.is_some() { RecordSet::default() } else { after };
-    let summary = Summary { stored, given_up: state.given_up_records().union(&given_up), gap: gap.clone() };
-    writer.write(&summary.to_bytes())?;
-    if let Some(draft) = writer.draft() {
-        RecordFile { path: draft.into(), start }.verify().map_err(|error| write_failure(draft, &error))?;
+    /// Ends an attempt whose state was not saved.
+    pub(super) fn abandon(self) -> SavedRecords {
+        let outcome = if self.history == History::Other { Outcome::OtherHistory } else { Outcome::Gap };
+        SavedRecords { outcome, packs: self.packs.and_then(Result::ok), ..SavedRecords::default() }
     }
 
-    let saved = due.without(&missing);
-    Ok(SavedRecords { copied: saved.clone().without(&before).len(), saved, gap, given_up, causes })
+    /// Appends the section of records to the snapshot in `writer`. In a folder, the records go into the packs.
+    pub(super) async fn save(mut self, writer: &mut Writer<'_>) -> Result<SavedRecords, Failure> {
+        let start = writer.bytes();
+        writer.write(SECTION_START)?;
+
+        // New records beside those of another history would hide that history from the next run.
+        let missing_before = self.inventory.missing().len();
+        let mut written = RecordSet::default();
+        let copied = match &self.history {
+            History::Same => Box::pin(self.copy_missing(writer, &mut written)).await,
+            History::Other => Ok(Vec::new()),
+            History::Unknown(causes) => Ok(causes.clone()),
+        };
+        let (mut causes, lacks_space) = match copied {
+            Ok(causes) => (causes, false),
+            Err(Stop::NoSpace(cause)) => (vec![cause], true),
+            Err(Stop::Packs(error)) => (vec![pack_failure(&error).message], is_disk_full(&error)),
+            Err(Stop::File(failure)) => return Err(failure),
+        };
+
+        let missing = self.inventory.missing().clone();
+        let given_up = given_up_since(self.api, &missing).await.unwrap_or_else(|failure| {
+            causes.push(format!("the super cannot say whether they are given up: {}", failure.message));
+            RecordSet::default()
+        });
+        let gap = missing.clone().without(&given_up);
+        let outcome = match self.history {
+            History::Same if gap.is_empty() => Outcome::Complete(self.inventory.fingerprint()),
+            History::Same => Outcome::Gap,
+            History::Unknown(_) => Outcome::Uncompared,
+            History::Other => Outcome::OtherHistory,
+        };
+
+        let all_given_up = self.state.given_up_records().union(&given_up);
+        let summary = Summary { stored: written, given_up: all_given_up, gap: gap.clone(), outcome: Some(outcome) };
+        writer.write(&summary.to_bytes())?;
+        if let Some(draft) = writer.draft() {
+            read_back(RecordFile { path: draft.into(), start }, self.due)?;
+        }
+
+        let copied = missing_before - missing.len();
+        let packs = self.packs.and_then(Result::ok);
+        Ok(SavedRecords { outcome, saved: self.inventory.intact(), copied, gap, given_up, lacks_space, packs, causes })
+    }
+
+    /// `written` gets the records that go into the backup's own file. Returns why the validators have left records out.
+    async fn copy_missing(&mut self, writer: &mut Writer<'_>, written: &mut RecordSet) -> Result<Vec<String>, Stop> {
+        let mut packs = match &mut self.packs {
+            Some(Err(error)) => return Err(Stop::Packs(io::Error::new(error.kind(), error.to_string()))),
+            packs => packs.as_mut().and_then(|packs| packs.as_mut().ok()),
+        };
+
+        let wanted = self.inventory.missing().clone();
+        let bar = progress_bar("records copied", wanted.len());
+        let inventory = &mut self.inventory;
+        let mut store = |batches: &[SealedBatch]| {
+            let frames = write_frames(batches);
+            let records = records_of(batches);
+            self.disk.take(Part::Records, frames.len()).map_err(Stop::NoSpace)?;
+            bar.inc(records.len());
+
+            if let Some(packs) = &mut packs {
+                return packs.add(&records, &frames, inventory).map_err(Stop::Packs);
+            }
+            writer.write(&frames).map_err(Stop::File)?;
+            *written = records.union(written);
+            for batch in batches {
+                inventory.add(batch, Source::Own);
+            }
+            Ok(())
+        };
+
+        let source = RecordSource { api: self.api, directory: &self.directory, due: &self.due };
+        let copied = source.copy(wanted, &mut store).await;
+        let finished = packs.map_or(Ok(()), |packs| packs.finish(inventory)).map_err(Stop::Packs);
+        copied.and_then(|causes| finished.map(|()| causes))
+    }
+}
+
+/// Fails unless the backup's own file has all that its summary says was written.
+fn read_back(file: RecordFile, due: DueRecords) -> Result<(), Failure> {
+    let counted = count_intact(vec![file], &mut Inventory::new(due), &mut |_, _, _| ());
+    match counted.iter().find_map(|file| file.fault()) {
+        Some(fault) => {
+            Err(Failure::new(format!("the backup differs from what was written: {fault}"), "check the disk"))
+        }
+        None => Ok(()),
+    }
 }
 
 /// The missing records that are no gap. Validators at their limits delete old records all the time, and the state lists
@@ -110,98 +237,4 @@ async fn given_up_since(api: &ApiClient, missing: &RecordSet) -> Result<RecordSe
     let validators: ValidatorsView = api.read("/v1/validators").await?;
     let ranges = validators.copies.map(|copies| copies.given_up_ranges).unwrap_or_default();
     Ok(RecordRange::to_set(&ranges).intersection(missing))
-}
-
-/// The records that the destination has before and after a run.
-#[derive(Default)]
-struct Copies {
-    before: RecordSet,
-    after: RecordSet,
-    causes: Vec<String>,
-}
-
-impl Copies {
-    async fn append_to_file(
-        &mut self,
-        api: &ApiClient,
-        directory: &Directory,
-        due: &RecordSet,
-        writer: &mut Writer<'_>,
-    ) -> Result<(), Failure> {
-        let mut written = RecordSet::default();
-        self.causes = copy(api, directory, due.clone(), &mut |batches: &[SealedBatch]| {
-            let frames = write_frames(batches);
-            if let Some(cause) = writer.draft().and_then(|draft| lack_of_space(Space::of(draft), frames.len())) {
-                return Ok(ControlFlow::Break(cause));
-            }
-
-            writer.write(&frames)?;
-            written = records_of(batches).union(&written);
-            Ok(ControlFlow::Continue(()))
-        })
-        .await?;
-
-        self.after = written;
-        Ok(())
-    }
-
-    async fn add_to_packs(
-        &mut self,
-        api: &ApiClient,
-        directory: &Directory,
-        due: &RecordSet,
-        folder: &Path,
-    ) -> Result<(), Failure> {
-        let mut packs = Packs::open(folder).map_err(pack_failure)?;
-        self.before = packs.stored();
-
-        let wanted = due.clone().without(&self.before);
-        let copied = copy(api, directory, wanted, &mut |batches: &[SealedBatch]| {
-            let frames = write_frames(batches);
-            if let Some(cause) = lack_of_space(Space::of(folder), frames.len()) {
-                return Ok(ControlFlow::Break(cause));
-            }
-            packs.add(batches, &frames).map(ControlFlow::Continue).map_err(pack_failure)
-        })
-        .await;
-
-        let finished = packs.finish().map_err(pack_failure);
-        self.after = packs.stored();
-        self.causes = copied?;
-        finished
-    }
-}
-
-pub(super) fn pack_failure(error: io::Error) -> Failure {
-    let message = format!("the folder `records` cannot be used: {error}");
-    Failure::new(message, "check its owner, its mode and the free disk space")
-}
-
-/// Why the disk must not get this many more bytes. A super on the same disk needs the reserve.
-fn lack_of_space(space: io::Result<Space>, bytes: usize) -> Option<String> {
-    let Space { free_bytes, size_bytes } = match space {
-        Ok(space) => space,
-        Err(error) => return Some(format!("the free disk space cannot be read: {error}")),
-    };
-
-    let reserve = reserve_bytes(size_bytes);
-    if free_bytes >= reserve.saturating_add(bytes as u64) {
-        return None;
-    }
-    Some(format!("the disk has {} MiB free, and records leave a reserve of {} MiB", free_bytes >> 20, reserve >> 20))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn records_do_not_take_the_reserve() {
-        let disk = || Ok(Space { free_bytes: 101 << 20, size_bytes: 400 << 20 });
-        assert_eq!(lack_of_space(disk(), 1 << 20), None);
-        assert_eq!(
-            lack_of_space(disk(), (1 << 20) + 1).unwrap(),
-            "the disk has 101 MiB free, and records leave a reserve of 100 MiB"
-        );
-    }
 }

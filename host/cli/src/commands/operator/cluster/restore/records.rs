@@ -1,14 +1,13 @@
 //! Says which records a restored backup has, and how they return.
 
-use std::io;
 use std::path::Path;
 
 use api::text::shell_word;
-use commands::records::saved::ranges::sequences_text;
+use commands::records::backup_contents::{BackupContents, LACKING_HINT};
 use commands::text::{note, pluralize};
 use kernel::records::record_set::RecordSet;
+use kernel::supers::backup::inventory::DueRecords;
 use serde_json::{Value, json};
-use store::backup_records::{RecordFile, due_records};
 
 /// The sealed records that the state of a backup lists.
 pub(super) struct BackupRecords {
@@ -20,27 +19,23 @@ pub(super) struct BackupRecords {
 
 impl BackupRecords {
     /// Warns of the records that the files lack. The cluster is restored already, so nothing here is an error.
-    pub(super) fn find(backup: &Path, snapshot_bytes: u64, listed: &RecordSet) -> Self {
-        let (due, stored) = due_and_stored(backup, snapshot_bytes, listed).unwrap_or_else(|error| {
-            note(&format!("warning: the records of the backup cannot be read: {error}"));
-            (listed.clone(), RecordSet::default())
-        });
-
-        let lacking = due.clone().without(&stored);
-        if !lacking.is_empty() {
-            note(&format!(
-                "warning: the restore has worked, but the backup lacks {} (sequences {}). If it is from a folder of backups, \
-                 put that folder's `records` beside it before `pingward record import`. Otherwise they return only from a \
-                 validator, an export or another backup",
-                pluralize(&lacking.len(), "sealed record", "sealed records"),
-                sequences_text(&lacking, &due)
-            ));
-        }
+    pub(super) fn find(backup: &Path, snapshot_bytes: u64, due: DueRecords) -> Self {
+        let listed = due.records.clone();
+        let (saved, lacking) = match BackupContents::read(backup, snapshot_bytes, due, &mut |_, _, _| ()) {
+            Ok(contents) => {
+                warn_of_lacking(&contents);
+                (contents.intact, contents.lacking)
+            }
+            Err(error) => {
+                note(&format!("warning: the records of the backup cannot be read: {error}"));
+                (RecordSet::default(), listed)
+            }
+        };
 
         // The import runs in a validator's folder.
         let path = std::path::absolute(backup).unwrap_or_else(|_| backup.into());
         let import_command = format!("pingward record import {}", shell_word(&path.display().to_string()));
-        Self { saved: due.without(&lacking), lacking, import_command }
+        Self { saved, lacking, import_command }
     }
 
     pub(super) fn text(&self) -> String {
@@ -61,10 +56,14 @@ impl BackupRecords {
     }
 }
 
-fn due_and_stored(backup: &Path, snapshot_bytes: u64, listed: &RecordSet) -> io::Result<(RecordSet, RecordSet)> {
-    let mut stored = RecordSet::default();
-    for file in RecordFile::all_of(backup, snapshot_bytes)? {
-        stored = stored.union(&file.stored()?);
+fn warn_of_lacking(contents: &BackupContents) {
+    if let Err(failure) = contents.require_whole() {
+        note(&format!("warning: the restore has worked, but {}", failure.message));
+        note(&format!("if the validators have lost their records too: {LACKING_HINT}"));
+    } else if !contents.lacking.is_empty() {
+        let count = pluralize(&contents.lacking.len(), "sealed record", "sealed records");
+        note(&format!(
+            "the backup was made without its {count}; a validator, an export or another backup may have them"
+        ));
     }
-    Ok((due_records(backup, listed.clone())?, stored))
 }

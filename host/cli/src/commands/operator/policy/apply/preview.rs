@@ -7,6 +7,7 @@ use api::view::{DryRunView, ShadowView, to_json};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::publicity::PublicityOptions;
+use commands::progress::waiting_line;
 use commands::text::{field, pluralize, sentences, short};
 use config::{Component, builtin};
 use kernel::policies::interface::Slot;
@@ -46,6 +47,7 @@ pub async fn preview(
     publicity: PublicityOptions,
 ) -> Result<Preview, Failure> {
     let FilePolicy { slot, source, component } = policy;
+    let _line = waiting_line(format!("previewing the {slot} policy"));
     let query = if Slot::OF_ROUNDS.contains(slot) { "dry_run" } else { "preview" };
     let route = format!("/v1/policies/{slot}?{query}=true");
     let sent = Box::pin(upload::send(api, &route, component, &source.config, publicity)).await;

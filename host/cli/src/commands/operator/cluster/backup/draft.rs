@@ -1,0 +1,130 @@
+//! Writes a backup under a temporary name: first the state, and then its records.
+
+use std::io::{self, BufReader, Write as _};
+
+use commands::client::ApiClient;
+use commands::failure::Failure;
+use commands::files::{Destination, Writer};
+use commands::progress::{BackupBar, download_line};
+use commands::records::backup_contents::backup_failure;
+use kernel::State;
+use kernel::supers::backup::inventory::Outcome;
+use kernel::supers::backup::space::Part;
+use store::Backup;
+
+use super::disk::{Disk, SPACE_HINT};
+use super::folder::BackupFolder;
+use super::history::OTHER_HISTORY;
+use super::records::{RecordCopy, SavedRecords};
+
+pub(super) struct Job<'a> {
+    pub api: &'a ApiClient,
+    pub route: &'a str,
+    pub destination: &'a Destination,
+    pub disk: &'a Disk,
+    pub has_records: bool,
+}
+
+/// A backup that waits for its name.
+pub(super) struct Draft<'a> {
+    pub writer: Writer<'a>,
+    /// See [`Backup::record_state`].
+    pub state: State,
+    /// `None` for a stream, which cannot be read back.
+    pub backup: Option<Backup>,
+    pub records: SavedRecords,
+}
+
+/// A draft, and if the disk had no space for its state, the cause. That draft is of no use, but shows what would make space.
+type Attempt<'a> = (Draft<'a>, Option<Shortage>);
+
+struct Shortage {
+    cause: String,
+    state_bytes: u64,
+}
+
+impl<'a> Job<'a> {
+    /// If the disk is too full, and the folder has something to spare, the job deletes that and begins again.
+    pub(super) async fn write(&self, mut folder: Option<&mut BackupFolder>) -> Result<Draft<'a>, Failure> {
+        let (mut draft, mut shortage) = Box::pin(self.attempt(folder.as_deref())).await?;
+
+        if let Some(folder) = folder.as_deref_mut()
+            && (shortage.is_some() || draft.records.lacks_space)
+            && folder.can_make_space(&draft.state, &draft.records)
+        {
+            let Draft { writer, state, backup, records } = draft;
+            drop((writer, backup));
+
+            let state_bytes = shortage.map_or(0, |shortage| shortage.state_bytes);
+            folder.make_space(&state, records, state_bytes.saturating_sub(self.disk.available_for_state()))?;
+            (draft, shortage) = Box::pin(self.attempt(Some(folder))).await?;
+        }
+
+        let Some(Shortage { cause, state_bytes }) = shortage else { return Ok(draft) };
+        let mut message =
+            format!("no backup was saved, because its state needs {} MiB: {cause}", state_bytes.div_ceil(1 << 20));
+        if draft.records.outcome == Outcome::OtherHistory {
+            message.push_str(&format!("\n  also, {OTHER_HISTORY}, so move that folder away"));
+        }
+        Err(Failure::new(message, SPACE_HINT).at(self.destination.path().display().to_string()))
+    }
+
+    async fn attempt(&self, folder: Option<&BackupFolder>) -> Result<Attempt<'a>, Failure> {
+        let mut writer = self.destination.begin()?;
+        let (state, shortage) = self.download_state(&mut writer).await?;
+        let backup = writer.draft().filter(|_| shortage.is_none()).map(|draft| {
+            Backup::open(draft, &BackupBar::default()).map_err(|error| backup_failure(self.destination.path(), error))
+        });
+        let backup = backup.transpose()?;
+
+        let mut records = SavedRecords::default();
+        if self.has_records && !state.sealed_records().is_empty() {
+            let copy = Box::pin(RecordCopy::begin(self.api, self.disk, &state, folder)).await;
+            records = if shortage.is_some() { copy.abandon() } else { Box::pin(copy.save(&mut writer)).await? };
+        }
+        Ok((Draft { writer, state, backup, records }, shortage))
+    }
+
+    /// Writes the snapshot, and returns what it says about records. It is read to its end even if the disk is full.
+    async fn download_state(&self, writer: &mut Writer<'_>) -> Result<(State, Option<Shortage>), Failure> {
+        let failed = |error: io::Error| Failure::plain(format!("cannot read the backup while it arrives: {error}"));
+
+        // A stream cannot be read back, so a thread reads the bytes on their way.
+        let (pipe, to_reader) = io::pipe().map_err(failed)?;
+        let reading = tokio::task::spawn_blocking(move || {
+            let mut pipe = BufReader::new(pipe);
+            let state = Backup::read_record_state(&mut pipe);
+            io::copy(&mut pipe, &mut io::sink()).map(|_| state)
+        });
+
+        let mut to_reader = download_line("downloading the state").wrap_write(to_reader);
+        let mut cause = None;
+        let mut take_piece = |piece: &[u8]| {
+            if cause.is_none() {
+                cause = match self.disk.take(Part::State, piece.len()) {
+                    Ok(()) => full_disk(writer.write(piece), writer)?,
+                    Err(cause) => Some(cause),
+                };
+            }
+            to_reader.write_all(piece).map_err(failed)
+        };
+        let state_bytes = self.api.download(self.route, &mut take_piece).await?;
+        if cause.is_none() {
+            cause = full_disk(writer.sync(), writer)?;
+        }
+        drop(to_reader);
+
+        let state = reading.await.unwrap_or_else(|panic| Err(io::Error::other(panic))).map_err(failed)?;
+        let state =
+            state.map_err(|error| Failure::new(error.to_string(), "use the super's release of pingward, and retry"))?;
+        Ok((state, cause.map(|cause| Shortage { cause, state_bytes })))
+    }
+}
+
+/// Separates a full disk from the other failures of a write. A quota shows in no other way.
+fn full_disk(written: Result<(), Failure>, writer: &Writer<'_>) -> Result<Option<String>, Failure> {
+    match written {
+        Err(failure) if writer.is_disk_full() && writer.draft().is_some() => Ok(Some(failure.message)),
+        written => written.map(|()| None),
+    }
+}
