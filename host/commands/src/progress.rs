@@ -69,6 +69,7 @@ fn show(template: &str, message: String, total: Option<u64>) -> ProgressBar {
 
     let bar = LINES.add(bar);
     if !bar.is_hidden() {
+        bar.force_draw();
         bar.enable_steady_tick(REDRAW_INTERVAL);
     }
     bar

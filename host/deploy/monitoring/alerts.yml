@@ -897,7 +897,7 @@ groups:
           severity: critical
         annotations:
           summary: "The file of records of the validator {{ $labels.name }} was deleted or replaced while it runs."
-          description: "If the file was only moved, put it back. Otherwise restart the validator, which then copies the records from the others."
+          description: "First run `pingward cluster backup FILE` on a super, because the validator may have the last copy of some records. If the file was only moved, put it back. Otherwise restart the validator, and run `pingward record import FILE` there if no other validator has them."
       - alert: PingwardValidatorDiskLow
         expr: |-
           max by (cluster, about) (pingward_alerts{code="validator_disk_low"}) > 0
@@ -916,7 +916,7 @@ groups:
           severity: warning
         annotations:
           summary: "A validator has less free space than a follower's [reserve](record-storage.md#which-records-a-node-keeps). Or its records grow, and the free space is under a tenth of their size."
-          description: "Add space, or lower its `records.keep_bytes` and restart it."
+          description: "Add space. Or make a backup, lower its `records.keep_bytes` and restart it."
       - alert: PingwardRecordsFewCopies
         expr: |-
           max by (cluster) (pingward_alerts{code="records_few_copies", copies="few"}) > 0

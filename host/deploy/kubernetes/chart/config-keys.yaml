@@ -17,6 +17,7 @@ super:
   notify: [webhook, command, audience, kinds]
   rest: [public_url, public, admin_token, public_addresses, public_inputs, allowed_origins, trusted_proxies]
   history: [max_bytes, statements_days, statements_max_bytes]
+  backup: [max_age_hours]
 validator:
   cluster: [bootstrap]
   records: [keep, keep_bytes, keep_days, raw, streams]
