@@ -242,7 +242,9 @@ pub fn a_missing_backup_is_made() {
 
     let alert = wait_for(&site, AlertCode::BackupOld);
     assert!(site.run_ok(&["status"]).contains("no complete backup"));
-    until("the hook", || fs::read_to_string(site.folder.join("notified")).ok()?.contains("backup_old").then_some(()));
+    until("the hook", || {
+        fs::read_to_string(site.folder.join("notified")).ok()?.contains("no complete backup").then_some(())
+    });
 
     operate(&site, &command(&alert, "cluster backup", &["lab.backup"]));
     wait_for_end(&site, AlertCode::BackupOld);

@@ -288,8 +288,7 @@ impl Wording for OldBackup {
         let hint = hint![
             "run ",
             BackUpCluster,
-            ", and check the timer of the daily backup. With the Debian package, the journal of pingward-backup@NAME says \
-             why it fails"
+            ", and check the timer of the daily backup. The log of its last run says why it fails"
         ];
         AlertCode::BackupOld.alert(summary, hint)
     }
