@@ -167,7 +167,9 @@ impl Lab {
                 );
                 self.sealed.truncate(self.sealed_at_snapshot);
                 self.has_returned = true;
-                self.seal();
+                if self.random.coin() {
+                    self.seal();
+                }
             }
         }
     }

@@ -150,7 +150,7 @@ fn status_rows(status: &view::Status, pay: &[(&'static str, String)]) -> Rows {
             rows.push(("budget", format!("cannot measure the disk: {}; check the data folder", field(failure))));
         }
         if let Some(failure) = &records.records_failure {
-            rows.push(("not stored", format!("{failure}: check the disk and its free space")));
+            rows.push(("not stored", format!("{failure}. Check the disk and its free space")));
         }
         rows.extend(records.records_incomplete.as_ref().map(|why| ("incomplete", field(why))));
         rows.extend(records.records_refusal.as_ref().map(|why| ("no new records", field(why))));

@@ -17,8 +17,8 @@ use crate::progress::bytes_bar;
 use crate::text::pluralize;
 
 /// How to get the records that a stored backup lacks.
-pub const LACKING_HINT: &str = "if the backup is from a folder, put that folder's own `records` beside it; the next run \
-                                into that folder copies damaged records again. Otherwise use another backup";
+pub(super) const LACKING_HINT: &str = "a backup from a folder needs that folder's `records` beside it, with its files \
+    unpacked; the next run into the folder copies damaged records again. Otherwise use another backup";
 /// Further files with faults are only counted.
 const LISTED_FILES: usize = 5;
 
@@ -56,7 +56,7 @@ pub fn count_intact(files: Vec<RecordFile>, inventory: &mut Inventory, take: &mu
     let mut counted = Vec::new();
     for file in files {
         let before = bar.position();
-        let source = if file.is_pack() { Source::Shared } else { Source::Own };
+        let source = if file.is_pack() { Source::Shared(counted.len()) } else { Source::Own };
         let section = file.read(&mut |frame, batch| {
             if inventory.add(&batch, source) {
                 take(&file, frame, &batch);
@@ -77,7 +77,7 @@ pub fn fault_lines(files: &[CountedFile]) -> Vec<String> {
     let further = lines.len().saturating_sub(LISTED_FILES);
     if further > 0 {
         lines.truncate(LISTED_FILES);
-        lines.push(format!("{} too", pluralize(&further, "further file has a fault", "further files have faults")));
+        lines.push(pluralize(&further, "further file has a fault", "further files have faults"));
     }
     lines
 }
@@ -91,7 +91,7 @@ pub struct BackupContents {
     /// Whether it was made without records, and so is whole without them.
     pub is_state_only: bool,
     /// Why its records cannot be trusted, even if none is lacking.
-    doubt: Option<&'static str>,
+    pub doubt: Option<&'static str>,
     has_other_history: bool,
     faults: Vec<String>,
 }
@@ -123,7 +123,7 @@ impl BackupContents {
         let doubt = match summary.outcome {
             _ if is_damaged => Some("the end of the backup is damaged"),
             Some(Outcome::Uncompared) => {
-                Some("the backup's run could not compare the folder's records with the cluster's")
+                Some("the backup may have records of another history, because its run could not compare them")
             }
             Some(_) | None => None,
         };
@@ -143,15 +143,27 @@ impl BackupContents {
 
     /// Fails unless the backup has all that it should have.
     pub fn require_whole(&self) -> Result<(), Failure> {
-        let mut message = match self.doubt {
+        let mut failure = match self.doubt {
             _ if self.is_state_only => return Ok(()),
-            _ if !self.lacking.is_empty() => lacking_text(&self.lacking, &self.intact),
-            Some(doubt) => doubt.into(),
+            _ if !self.lacking.is_empty() => Failure::new(lacking_text(&self.lacking, &self.intact), self.hint()),
+            Some(doubt) => Failure::new(doubt, "use another backup, or make a new one"),
             None => return Ok(()),
         };
 
-        self.causes().iter().for_each(|cause| message.push_str(&format!("\n  {cause}")));
-        Err(Failure::new(message, LACKING_HINT).with("gap", to_json(&RecordRange::all_of(&self.lacking))))
+        self.causes().iter().for_each(|cause| failure.message.push_str(&format!("\n  {cause}")));
+        Err(failure.with("gap", to_json(&RecordRange::all_of(&self.lacking))))
+    }
+
+    /// How to get the lacking records.
+    pub const fn hint(&self) -> &'static str {
+        if self.is_state_only {
+            "this backup was made without records; use another one, or an export"
+        } else if self.has_other_history {
+            "use a backup from another folder; move this folder away, so that the next run begins a new one. If copies of \
+             two folders were merged, separate their files in `records`"
+        } else {
+            LACKING_HINT
+        }
     }
 
     /// Sentences that say why records are lacking.

@@ -59,6 +59,14 @@ fn every_command_finds_a_damaged_record_and_the_next_run_repairs_it() {
 
     fs::copy(site.folder.join(&older), site.folder.join("alone.backup")).unwrap();
     expect_failure(&site, "audit alone.backup", "lacks 3 sealed records");
+
+    let [oldest, _, newest] = files_in(&folder.path().join("backups")).try_into().unwrap();
+    let mut bytes = fs::read(&newest).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(&newest, bytes).unwrap();
+    back_up(&site, "../backups --keep 3");
+    assert!(oldest.exists() && !newest.exists(), "a damaged backup goes first");
 }
 
 /// The restored state has no root of any batch, so only the validator and the fingerprints can tell the histories apart.
@@ -80,6 +88,10 @@ fn another_history_is_found_without_the_roots_of_the_state() {
     let (lost, _) = back_up(&site, "../backups --keep 1");
 
     let [running, process] = restart(nodes, "rm -r $node/data; mv $node/snapshot $node/data");
+    for options in ["", " --no-records"] {
+        expect_failure(&site, &format!("cluster backup ../backups --keep 1{options}"), "move the folder away");
+    }
+    fs::remove_file(files_in(&folder.path().join("backups")).pop().unwrap()).unwrap();
     seal_record(&validator, "real");
     running.stop();
     site.run_ok(&words("cluster restore --replace"));
@@ -109,6 +121,28 @@ fn another_history_is_found_without_the_roots_of_the_state() {
 
     shell(folder.path(), "rm backups/records/* && cp old/records/* backups/records");
     expect_failure(&site, &format!("audit {real}"), "other records under the same numbers");
+}
+
+#[test]
+fn new_records_are_copied_while_the_restored_ones_wait_for_their_import() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    let (old, process) = start_validator(folder.path(), "old", &site, "");
+    seal_record(&old, "before");
+    let (restored, _) = back_up(&site, "../backups --keep 7");
+    drop((running, process));
+    fs::remove_dir_all(site.folder.join("data")).unwrap();
+
+    site.run_ok(&["cluster", "restore", &restored]);
+    let _running = site.start();
+    let (new, _process) = start_validator(folder.path(), "new", &site, "");
+    seal_record(&new, "after");
+    let output = run(&site.folder, &words("cluster backup ../backups --keep 7"));
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(said.contains("has copied 1") && said.contains("record import") && !said.contains("accept-loss"), "{said}");
+
+    new.run_ok(&["record", "import", &restored]);
+    assert_eq!(back_up(&site, "../backups --keep 7").1, json!({ "saved": 2, "copied": 0, "lacking": 0 }));
 }
 
 #[test]

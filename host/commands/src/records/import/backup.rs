@@ -21,6 +21,7 @@ use crate::options::output::OutputOptions;
 use crate::progress::progress_bar;
 use crate::records::backup_contents::{BackupContents, backup_failure};
 use crate::records::saved::ranges::sequences_text;
+use crate::text::note;
 
 /// `keys_failure` says why the node has refused `--keys`.
 pub(super) async fn import(
@@ -40,6 +41,8 @@ pub(super) async fn import(
     if contents.due().is_empty() {
         return Err(Failure::new("the backup lists no sealed records", "name a later backup, or an export").at(name));
     }
+
+    contents.doubt.iter().for_each(|doubt| note(&format!("warning: {doubt}")));
 
     let bar = progress_bar("records imported", contents.intact.len());
     let mut upload = Upload::new(api, bar.clone());
@@ -121,7 +124,8 @@ fn result(
     let mut failure = match (stop, left_out.first()) {
         (Some(cause), _) => Failure { message: format!("the import has stopped: {}", cause.message), ..cause },
         (None, Some((why, _))) => {
-            Failure::new("the import has left out records of the backup", why.hint()).with_code(Code::NotImported)
+            let hint = if *why == Omission::NotInBackup { contents.hint() } else { why.hint() };
+            Failure::new("the import has left out records of the backup", hint).with_code(Code::NotImported)
         }
         (None, None) => {
             keys_failure.iter().for_each(note_unconfirmed_keys);

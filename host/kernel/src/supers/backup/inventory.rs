@@ -4,7 +4,7 @@
 //! A folder of backups may then have the batches of *another history*. Three things show that:
 //!
 //! - The backup's state has the roots of its newest batches.
-//! - A run compares the folder's newest batch with the cluster's. If those are equal, all older ones are too.
+//! - A run compares the folder's newest batch with the cluster's. No run mixes histories, so the older ones are then equal too.
 //! - A complete backup stores a fingerprint of all its batches, so that a later reader needs no cluster.
 
 #[cfg(test)]
@@ -44,6 +44,8 @@ pub enum Outcome {
 pub struct DueRecords {
     pub records: RecordSet,
     genesis: Genesis,
+    /// The number of the last ordered record.
+    last_sequence: u64,
     /// The sequences and the root of the newest sealed batches, oldest first.
     roots: Vec<(RangeInclusive<u64>, Digest)>,
 }
@@ -56,7 +58,7 @@ impl State {
         roots.reverse();
 
         let records = self.sealed_records().without(&self.given_up_records());
-        DueRecords { records, genesis: self.meta.cluster.genesis, roots }
+        DueRecords { records, genesis: self.meta.cluster.genesis, last_sequence: self.meta.records.sequence, roots }
     }
 }
 
@@ -75,11 +77,11 @@ impl DueRecords {
 pub enum Source {
     /// In the backup's own file, or in the answer of a validator.
     Own,
-    /// In a file that the backups of a folder share.
-    Shared,
+    /// In the file with this number, among those that the backups of a folder share.
+    Shared(usize),
 }
 
-/// The newest due batch that the shared files have of one incarnation.
+/// The newest due batch that a shared file has of one incarnation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewestBatch {
     pub genesis: Genesis,
@@ -94,7 +96,8 @@ pub struct Inventory {
     missing: RecordSet,
     /// The counted records of shared files for which the state has no root.
     unconfirmed: RecordSet,
-    newest_shared: BTreeMap<Genesis, NewestBatch>,
+    newest_shared: BTreeMap<(Genesis, usize), NewestBatch>,
+    has_later_records: bool,
     has_other_history: bool,
     fingerprint: [u8; 32],
 }
@@ -106,6 +109,7 @@ impl Inventory {
             due,
             unconfirmed: RecordSet::default(),
             newest_shared: BTreeMap::new(),
+            has_later_records: false,
             has_other_history: false,
             fingerprint: [0; 32],
         }
@@ -120,18 +124,19 @@ impl Inventory {
         }
 
         let (genesis, sequences, root) = (batch.genesis(), batch.sequences(), batch.certificate.attestation.root);
+        self.has_later_records |= genesis == self.due.genesis && *sequences.end() > self.due.last_sequence;
         if !self.missing.overlaps(genesis, &sequences) {
             return false;
         }
         self.missing.remove(genesis, sequences.clone());
         self.fingerprint.iter_mut().zip(root.0).for_each(|(byte, of_root)| *byte ^= of_root);
 
-        if source == Source::Shared {
+        if let Source::Shared(file) = source {
             if has_sealed.is_none() {
                 self.unconfirmed.insert(genesis, sequences.clone());
             }
-            if self.newest_shared.get(&genesis).is_none_or(|newest| newest.sequences.end() < sequences.end()) {
-                self.newest_shared.insert(genesis, NewestBatch { genesis, sequences, root });
+            if self.newest_shared.get(&(genesis, file)).is_none_or(|newest| newest.sequences.end() < sequences.end()) {
+                self.newest_shared.insert((genesis, file), NewestBatch { genesis, sequences, root });
             }
         }
         true
@@ -156,6 +161,11 @@ impl Inventory {
         self.has_other_history
     }
 
+    /// Whether a batch has numbers that the state has not reached. If the state is the newest, the cluster has lost them.
+    pub const fn has_later_records(&self) -> bool {
+        self.has_later_records
+    }
+
     /// The batches that a run must compare with those of the validators, because the state has no roots for them.
     /// `was_complete` says whether a run since the cluster's last restore has found the folder complete.
     pub fn batches_to_compare(&self, state: &State, was_complete: bool) -> Vec<NewestBatch> {
@@ -164,9 +174,14 @@ impl Inventory {
             return Vec::new();
         }
 
-        // An earlier incarnation seals nothing more, so one comparison lasts.
-        let unsettled = self.newest_shared.values().filter(|batch| !was_complete || batch.genesis == self.due.genesis);
-        unsettled.filter(|batch| self.unconfirmed.overlaps(batch.genesis, &batch.sequences)).cloned().collect()
+        // A folder of unknown origin may be mixed, but each of its files has one history. After that comparison, only the
+        // present incarnation can seal other records.
+        let mut newest: Vec<&NewestBatch> = self.newest_shared.values().collect();
+        if was_complete {
+            newest.retain(|batch| batch.genesis == self.due.genesis);
+            newest = newest.into_iter().max_by_key(|batch| *batch.sequences.end()).into_iter().collect();
+        }
+        newest.into_iter().filter(|batch| self.unconfirmed.overlaps(batch.genesis, &batch.sequences)).cloned().collect()
     }
 
     /// Notes that the shared files have another history. Nothing shows where that begins, so only the batches with a

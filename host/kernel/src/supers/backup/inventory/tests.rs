@@ -17,14 +17,14 @@ fn batch(history: &str, number: u64) -> SealedBatch {
 /// The records 1 to 6 of the history `ours`, of which the state has the last two roots.
 fn due() -> DueRecords {
     let roots = (5..=6).map(|number| (number..=number, batch("ours", number).certificate.attestation.root)).collect();
-    DueRecords { records: set(1, 6), genesis: GENESIS, roots }
+    DueRecords { records: set(1, 6), genesis: GENESIS, last_sequence: 6, roots }
 }
 
 fn read(parts: &[(&str, RangeInclusive<u64>)]) -> Inventory {
     let mut inventory = Inventory::new(due());
-    for (history, numbers) in parts {
+    for (file, (history, numbers)) in parts.iter().enumerate() {
         for number in numbers.clone() {
-            inventory.add(&batch(history, number), Source::Shared);
+            inventory.add(&batch(history, number), Source::Shared(file));
         }
     }
     inventory
@@ -93,9 +93,21 @@ fn the_newest_batch_is_compared_unless_the_state_has_its_root() {
 }
 
 #[test]
+fn each_file_is_compared_until_a_run_is_complete() {
+    let mixed = read(&[("theirs", 1..=3), ("ours", 4..=4), ("ours", 5..=6)]);
+    let compared = mixed.batches_to_compare(&state_with_validator(), false);
+    assert_eq!(compared.into_iter().map(|batch| batch.sequences).collect::<Vec<_>>(), [3..=3, 4..=4]);
+}
+
+#[test]
+fn records_beyond_the_state_are_noticed() {
+    assert_eq!([6, 7].map(|last| read(&[("ours", 1..=last)]).has_later_records()), [false, true]);
+}
+
+#[test]
 fn an_earlier_incarnation_is_compared_until_a_run_is_complete() {
     let mut inventory = Inventory::new(DueRecords { genesis: Genesis([2; 16]), ..due() });
-    inventory.add(&batch("ours", 6), Source::Shared);
+    inventory.add(&batch("ours", 6), Source::Shared(0));
     let compared =
         [false, true].map(|was_complete| inventory.batches_to_compare(&state_with_validator(), was_complete).len());
     assert_eq!(compared, [1, 0]);

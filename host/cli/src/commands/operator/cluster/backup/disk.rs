@@ -29,20 +29,29 @@ impl Disk {
         Self { folder, has_node_data, allowance: Cell::new((Part::State, 0)) }
     }
 
-    /// Accounts for a write, or says why the disk must not get it.
-    pub(super) fn take(&self, part: Part, bytes: usize) -> Result<(), String> {
+    /// Accounts for a write. Returns whether the disk may get it.
+    pub(super) fn take(&self, part: Part, bytes: usize) -> bool {
         let bytes = bytes as u64;
         let left = match self.allowance.get() {
-            (allowed_part, left) if allowed_part == part && left >= bytes => left - bytes,
-            _ => {
-                let disk = self.measure();
-                let left = disk.available_bytes(part).checked_sub(bytes).ok_or_else(|| shortage_text(disk, part))?;
-                left.min(MEASURED_BYTES)
-            }
+            (allowed_part, left) if allowed_part == part && left >= bytes => Some(left - bytes),
+            _ => self.measure().available_bytes(part).checked_sub(bytes),
         };
 
-        self.allowance.set((part, left));
-        Ok(())
+        self.allowance.set((part, left.unwrap_or(0).min(MEASURED_BYTES)));
+        left.is_some()
+    }
+
+    /// Says how much space a part has, after it has lacked some.
+    pub(super) fn describe(&self, part: Part) -> String {
+        let disk = self.measure();
+        let free_mib = disk.free_bytes >> 20;
+        match disk.reserve_bytes(part) >> 20 {
+            _ if disk.size_bytes == 0 => "the disk is full".into(),
+            0 => format!("the disk has {free_mib} MiB free"),
+            mib => {
+                format!("the disk has {free_mib} MiB free, and a reserve of {mib} MiB stays for the node's data on it")
+            }
+        }
     }
 
     pub(super) fn available_for_state(&self) -> u64 {
@@ -64,13 +73,4 @@ fn share_disk(folder: &Path, data_dir: &Path) -> bool {
         (_, Err(error)) => error.kind() != ErrorKind::NotFound,
         (Err(_), Ok(_)) => true,
     }
-}
-
-fn shortage_text(disk: BackupDisk, part: Part) -> String {
-    let free_mib = disk.free_bytes >> 20;
-    if !disk.has_node_data {
-        return format!("the disk has only {free_mib} MiB free");
-    }
-    let reserve_mib = disk.reserve_bytes(part) >> 20;
-    format!("the disk has {free_mib} MiB free, and a reserve of {reserve_mib} MiB stays for the node's data on it")
 }

@@ -8,7 +8,7 @@ use commands::files::{Destination, Writer};
 use commands::progress::{BackupBar, download_line};
 use commands::records::backup_contents::backup_failure;
 use kernel::State;
-use kernel::supers::backup::inventory::Outcome;
+use kernel::supers::backup::rotation::Grade;
 use kernel::supers::backup::space::Part;
 use store::Backup;
 
@@ -23,6 +23,8 @@ pub(super) struct Job<'a> {
     pub destination: &'a Destination,
     pub disk: &'a Disk,
     pub has_records: bool,
+    /// Whether the state may be older than the folder's backups, as with `--read local`.
+    pub may_be_old: bool,
 }
 
 /// A backup that waits for its name.
@@ -35,35 +37,35 @@ pub(super) struct Draft<'a> {
     pub records: SavedRecords,
 }
 
-/// A draft, and if the disk had no space for its state, the cause. That draft is of no use, but shows what would make space.
-type Attempt<'a> = (Draft<'a>, Option<Shortage>);
-
-struct Shortage {
-    cause: String,
-    state_bytes: u64,
-}
+/// A draft, and the size of its state if the disk had no space for that. Such a draft only shows what would make space.
+type Attempt<'a> = (Draft<'a>, Option<u64>);
 
 impl<'a> Job<'a> {
     /// If the disk is too full, and the folder has something to spare, the job deletes that and begins again.
     pub(super) async fn write(&self, mut folder: Option<&mut BackupFolder>) -> Result<Draft<'a>, Failure> {
-        let (mut draft, mut shortage) = Box::pin(self.attempt(folder.as_deref())).await?;
+        let (mut draft, mut unsaved_bytes) = Box::pin(self.attempt(folder.as_deref())).await?;
 
-        if let Some(folder) = folder.as_deref_mut()
-            && (shortage.is_some() || draft.records.lacks_space)
+        if let Some(folder) = &mut folder
+            && (unsaved_bytes.is_some() || draft.records.lacks_space)
             && folder.can_make_space(&draft.state, &draft.records)
         {
             let Draft { writer, state, backup, records } = draft;
             drop((writer, backup));
 
-            let state_bytes = shortage.map_or(0, |shortage| shortage.state_bytes);
-            folder.make_space(&state, records, state_bytes.saturating_sub(self.disk.available_for_state()))?;
-            (draft, shortage) = Box::pin(self.attempt(Some(folder))).await?;
+            let needed_bytes = unsaved_bytes.unwrap_or(0).saturating_sub(self.disk.available_for_state());
+            folder.make_space(&state, records, needed_bytes)?;
+            (draft, unsaved_bytes) = Box::pin(self.attempt(Some(folder))).await?;
         }
 
-        let Some(Shortage { cause, state_bytes }) = shortage else { return Ok(draft) };
-        let mut message =
-            format!("no backup was saved, because its state needs {} MiB: {cause}", state_bytes.div_ceil(1 << 20));
-        if draft.records.outcome == Outcome::OtherHistory {
+        let Some(bytes) = unsaved_bytes else { return Ok(draft) };
+        // The free space is measured without the draft.
+        drop(draft.writer);
+        let mut message = format!(
+            "no backup was saved, because its {} MiB exceed the disk's space or your quota\n  {}",
+            bytes.div_ceil(1 << 20),
+            self.disk.describe(Part::State)
+        );
+        if draft.records.grade() == Grade::OtherHistory {
             message.push_str(&format!("\n  also, {OTHER_HISTORY}, so move that folder away"));
         }
         Err(Failure::new(message, SPACE_HINT).at(self.destination.path().display().to_string()))
@@ -71,22 +73,25 @@ impl<'a> Job<'a> {
 
     async fn attempt(&self, folder: Option<&BackupFolder>) -> Result<Attempt<'a>, Failure> {
         let mut writer = self.destination.begin()?;
-        let (state, shortage) = self.download_state(&mut writer).await?;
-        let backup = writer.draft().filter(|_| shortage.is_none()).map(|draft| {
+        let (state, unsaved_bytes) = self.download_state(&mut writer).await?;
+        let backup = writer.draft().filter(|_| unsaved_bytes.is_none()).map(|draft| {
             Backup::open(draft, &BackupBar::default()).map_err(|error| backup_failure(self.destination.path(), error))
         });
         let backup = backup.transpose()?;
 
-        let mut records = SavedRecords::default();
-        if self.has_records && !state.sealed_records().is_empty() {
-            let copy = Box::pin(RecordCopy::begin(self.api, self.disk, &state, folder)).await;
-            records = if shortage.is_some() { copy.abandon() } else { Box::pin(copy.save(&mut writer)).await? };
-        }
-        Ok((Draft { writer, state, backup, records }, shortage))
+        // Even a backup without records must not push those of another history out of a folder.
+        let copy = Box::pin(RecordCopy::begin(self, &state, folder)).await;
+        let has_section = self.has_records && !state.sealed_records().is_empty() || copy.has_other_history();
+        let records = match unsaved_bytes {
+            Some(_) => copy.abandon(),
+            None if has_section => Box::pin(copy.save(&mut writer)).await?,
+            None => SavedRecords::default(),
+        };
+        Ok((Draft { writer, state, backup, records }, unsaved_bytes))
     }
 
     /// Writes the snapshot, and returns what it says about records. It is read to its end even if the disk is full.
-    async fn download_state(&self, writer: &mut Writer<'_>) -> Result<(State, Option<Shortage>), Failure> {
+    async fn download_state(&self, writer: &mut Writer<'_>) -> Result<(State, Option<u64>), Failure> {
         let failed = |error: io::Error| Failure::plain(format!("cannot read the backup while it arrives: {error}"));
 
         // A stream cannot be read back, so a thread reads the bytes on their way.
@@ -98,33 +103,26 @@ impl<'a> Job<'a> {
         });
 
         let mut to_reader = download_line("downloading the state").wrap_write(to_reader);
-        let mut cause = None;
+        let mut has_space = true;
         let mut take_piece = |piece: &[u8]| {
-            if cause.is_none() {
-                cause = match self.disk.take(Part::State, piece.len()) {
-                    Ok(()) => full_disk(writer.write(piece), writer)?,
-                    Err(cause) => Some(cause),
-                };
-            }
+            has_space = has_space && self.disk.take(Part::State, piece.len()) && fits(writer.write(piece), writer)?;
             to_reader.write_all(piece).map_err(failed)
         };
-        let state_bytes = self.api.download(self.route, &mut take_piece).await?;
-        if cause.is_none() {
-            cause = full_disk(writer.sync(), writer)?;
-        }
+        let bytes = self.api.download(self.route, &mut take_piece).await?;
+        has_space = has_space && fits(writer.sync(), writer)?;
         drop(to_reader);
 
         let state = reading.await.unwrap_or_else(|panic| Err(io::Error::other(panic))).map_err(failed)?;
         let state =
             state.map_err(|error| Failure::new(error.to_string(), "use the super's release of pingward, and retry"))?;
-        Ok((state, cause.map(|cause| Shortage { cause, state_bytes })))
+        Ok((state, (!has_space).then_some(bytes)))
     }
 }
 
 /// Separates a full disk from the other failures of a write. A quota shows in no other way.
-fn full_disk(written: Result<(), Failure>, writer: &Writer<'_>) -> Result<Option<String>, Failure> {
+fn fits(written: Result<(), Failure>, writer: &Writer<'_>) -> Result<bool, Failure> {
     match written {
-        Err(failure) if writer.is_disk_full() && writer.draft().is_some() => Ok(Some(failure.message)),
-        written => written.map(|()| None),
+        Err(_) if writer.is_disk_full() && writer.draft().is_some() => Ok(false),
+        written => written.map(|()| true),
     }
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use api::directory::Directory;
 use commands::failure::Failure;
+use commands::progress::BackupBar;
 use commands::text::{note, pluralize};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
@@ -17,8 +18,8 @@ use kernel::supers::backup::inventory::Outcome;
 use kernel::supers::backup::rotation::{Grade, replaced, surplus};
 use kernel::{ClusterId, State};
 use local::files::is_disk_full;
-use store::Backup;
 use store::backup_records::Summary;
+use store::{Backup, BackupError};
 
 use super::packs::{Packs, delete_drafts, pack_failure};
 use super::records::SavedRecords;
@@ -40,13 +41,15 @@ struct EarlierBackup {
     /// `Ok(None)` if its head is damaged, so that nobody can restore it.
     cluster: io::Result<Option<ClusterId>>,
     summary: Summary,
+    /// `false` until [`Self::check`] has found otherwise.
+    is_damaged: bool,
 }
 
 impl EarlierBackup {
     fn read(number: u64, file: PathBuf) -> Self {
         let cluster = Backup::cluster_of(&file);
         let bytes = file.metadata().map_or(0, |found| found.len());
-        Self { number, bytes, cluster, summary: summary_of(&file), file }
+        Self { number, bytes, cluster, summary: summary_of(&file), is_damaged: false, file }
     }
 
     /// Whether it is of this cluster, also from before a restore. A file with a damaged head counts, because it would
@@ -57,7 +60,20 @@ impl EarlierBackup {
     }
 
     fn grade(&self) -> Grade {
-        if matches!(self.cluster, Ok(None)) { Grade::Incomplete } else { self.summary.grade() }
+        if self.is_damaged { Grade::Incomplete } else { self.summary.grade() }
+    }
+
+    /// Reads the whole file, and warns if it is damaged.
+    fn check(&mut self) {
+        let fault = match Backup::open(&self.file, &BackupBar::default()) {
+            Ok(backup) if backup.len() < self.bytes && matches!(Summary::read(&self.file), Ok(None)) => {
+                "its end is damaged".into()
+            }
+            Err(error @ (BackupError::NotABackup | BackupError::Incomplete(_))) => error.to_string(),
+            Ok(_) | Err(_) => return,
+        };
+        self.is_damaged = true;
+        note(&format!("warning: {}: {fault}; it is deleted before any sound backup", self.file.display()));
     }
 }
 
@@ -117,9 +133,17 @@ impl BackupFolder {
         })
     }
 
+    /// Whether the previous run has found another history.
+    pub(super) fn had_other_history(&self) -> bool {
+        self.earlier.last().is_some_and(|backup| backup.grade() == Grade::OtherHistory)
+    }
+
     /// Deletes what the next file replaces, so call this once that file is on disk. `packs` are those that its run has read.
     pub(super) fn rotate(&mut self, state: &State, grade: Grade, packs: Option<Packs>) -> Result<(), Failure> {
         let directory = Directory::of(state, 0);
+        if grade == Grade::Complete && !self.select(replaced, &directory, grade).is_empty() {
+            self.check_own(&directory);
+        }
         self.delete_backups(&self.select(replaced, &directory, grade))?;
         self.warn_of_foreign(&directory);
 
@@ -130,7 +154,7 @@ impl BackupFolder {
     /// Whether [`Self::make_space`] has anything to delete for a run with this result.
     pub(super) fn can_make_space(&self, state: &State, records: &SavedRecords) -> bool {
         let has_damage = records.packs.as_ref().is_some_and(Packs::has_damage);
-        !self.surplus_for(state, records).is_empty() || has_damage && records.outcome != Outcome::OtherHistory
+        !self.surplus_for(state, records).is_empty() || has_damage && records.grade() != Grade::OtherHistory
     }
 
     /// Deletes the backups beyond the limit, and damaged bytes. The backups stay if they have fewer than `needed_bytes`,
@@ -141,6 +165,11 @@ impl BackupFolder {
         records: SavedRecords,
         needed_bytes: u64,
     ) -> Result<(), Failure> {
+        let is_own_history = records.grade() != Grade::OtherHistory;
+        if is_own_history {
+            self.check_own(&Directory::of(state, 0));
+        }
+
         let files = self.surplus_for(state, &records);
         let chosen = self.earlier.iter().filter(|backup| files.contains(&backup.file));
         if chosen.map(|backup| backup.bytes).sum::<u64>() >= needed_bytes {
@@ -148,15 +177,21 @@ impl BackupFolder {
         }
 
         // A pack for which there is still no space keeps its damage, and the next attempt reports the full disk.
-        let packs = records.packs.filter(|_| records.outcome != Outcome::OtherHistory);
+        let packs = records.packs.filter(|_| is_own_history);
         match packs.map(|packs| packs.tidy(&RecordSet::default())) {
             Some(Err(error)) if !is_disk_full(&error) => Err(pack_failure(&error)),
             Some(_) | None => Ok(()),
         }
     }
 
+    /// Reads the backups before some of them go, so that no sound one is deleted while a damaged one stays.
+    fn check_own(&mut self, directory: &Directory) {
+        let unknown = self.earlier.iter_mut().filter(|backup| backup.is_own(directory) && !backup.is_damaged);
+        unknown.for_each(EarlierBackup::check);
+    }
+
     fn surplus_for(&self, state: &State, records: &SavedRecords) -> Vec<PathBuf> {
-        self.select(surplus, &Directory::of(state, 0), records.outcome.into())
+        self.select(surplus, &Directory::of(state, 0), records.grade())
     }
 
     /// Applies a rule to the cluster's own backups.

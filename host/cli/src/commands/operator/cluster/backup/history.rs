@@ -1,39 +1,53 @@
-//! Asks the validators whether a folder has the cluster's history: see [`kernel::supers::backup::inventory`].
+//! Finds out whether a folder has the cluster's history: see [`kernel::supers::backup::inventory`].
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
-use commands::progress::waiting_line;
-use commands::records::backup_copy::RecordSource;
+use commands::progress::progress_bar;
+use commands::records::backup_copy::{RecordSource, records_of};
+use commands::records::saved::ranges::incarnations;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::supers::backup::inventory::NewestBatch;
+use kernel::{Digest, Genesis};
 
-pub(super) const OTHER_HISTORY: &str = "the cluster has sealed other records under the numbers that the folder has";
+pub(super) const OTHER_HISTORY: &str =
+    "the folder has records that the cluster has lost, and whose numbers it uses again";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum History {
     Same,
     Other,
-    /// No validator has sent one of the batches, for these causes.
-    Unknown(Vec<String>),
+    /// No validator has sent a batch of these incarnations.
+    Unknown {
+        incarnations: BTreeSet<Genesis>,
+        causes: Vec<String>,
+    },
 }
 
-/// Fetches one batch for each of the folder's `newest`.
+/// Fetches the cluster's batch for each of the folder's `newest`.
 pub(super) async fn compare(source: RecordSource<'_>, newest: &[NewestBatch]) -> History {
-    let _line = waiting_line("comparing the folder with the cluster".into());
+    let roots: BTreeSet<Digest> = newest.iter().map(|batch| batch.root).collect();
     let all: RecordSet = newest.iter().map(|batch| (batch.genesis, batch.sequences.clone())).collect();
     let wanted = all.intersection(&source.due.records);
 
+    let bar = progress_bar("records compared", wanted.len());
+    let mut unanswered = wanted.clone();
     let mut is_other = false;
     let mut take = |batches: &[SealedBatch]| -> Result<(), Infallible> {
-        is_other |= batches.iter().any(|batch| newest.iter().all(|own| own.root != batch.certificate.attestation.root));
+        is_other |= batches.iter().any(|batch| !roots.contains(&batch.certificate.attestation.root));
+        let records = records_of(batches);
+        bar.inc(records.len());
+        unanswered = std::mem::take(&mut unanswered).without(&records);
         Ok(())
     };
     let Ok(causes) = source.copy(wanted, &mut take).await;
 
-    match causes {
-        _ if is_other => History::Other,
-        causes if causes.is_empty() => History::Same,
-        causes => History::Unknown(causes),
+    if is_other {
+        History::Other
+    } else if unanswered.is_empty() {
+        History::Same
+    } else {
+        History::Unknown { incarnations: incarnations(&unanswered), causes }
     }
 }

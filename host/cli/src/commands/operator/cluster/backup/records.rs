@@ -11,15 +11,17 @@ use commands::files::Writer;
 use commands::progress::progress_bar;
 use commands::records::backup_contents::{count_intact, lacking_text};
 use commands::records::backup_copy::{RecordSource, records_of};
+use kernel::State;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
 use kernel::supers::backup::inventory::{DueRecords, Inventory, Outcome, Source};
+use kernel::supers::backup::rotation::Grade;
 use kernel::supers::backup::space::Part;
-use kernel::{Digest, State};
 use local::files::is_disk_full;
 use store::backup_records::{RecordFile, SECTION_START, Summary, write_frames};
 
 use super::disk::{Disk, SPACE_HINT};
+use super::draft::Job;
 use super::folder::BackupFolder;
 use super::history::{History, OTHER_HISTORY, compare};
 use super::packs::{Packs, pack_failure};
@@ -27,10 +29,17 @@ use super::packs::{Packs, pack_failure};
 const FETCH_HINT: &str = "the backup has everything else; remove the cause, and run the command again. If the validators \
                           have lost these records, `pingward record import` returns them from an older backup. If no copy \
                           is left, `pingward record accept-loss` gives them up";
+const COMPARE_HINT: &str = "start the validators, and run the command again. If they have lost records, as before a \
+                            restore, first run `pingward record import` there with an older backup of this folder";
+const MOVE_HINT: &str = "move the folder away, and also its copies on other machines, and run the command again. Keep the \
+                         old folder, because it has the lost records. If a super runs on an old copy of its disk, also \
+                         follow \"An old copy of a disk\" in the manual";
 
 /// What a run has done about the records that its state lists.
+#[derive(Default)]
 pub(super) struct SavedRecords {
-    pub outcome: Outcome,
+    /// `None` for a backup without records.
+    pub outcome: Option<Outcome>,
     /// The records that the backup has.
     pub saved: RecordSet,
     /// How many of them this run has copied.
@@ -45,39 +54,26 @@ pub(super) struct SavedRecords {
     causes: Vec<String>,
 }
 
-/// The result of a run without records.
-impl Default for SavedRecords {
-    fn default() -> Self {
-        Self {
-            outcome: Outcome::Complete(Digest([0; 32])),
-            saved: RecordSet::default(),
-            copied: 0,
-            gap: RecordSet::default(),
-            given_up: RecordSet::default(),
-            lacks_space: false,
-            packs: None,
-            causes: Vec::new(),
-        }
-    }
-}
-
 impl SavedRecords {
+    pub(super) fn grade(&self) -> Grade {
+        self.outcome.map_or(Grade::Complete, Grade::from)
+    }
+
     /// Fails unless the backup is complete. `path` is the file or folder that the user has named.
     pub(super) fn result(&self, path: &Path) -> Result<(), Failure> {
+        let lacking = lacking_text(&self.gap, &self.saved);
         let mut failure = match self.outcome {
-            Outcome::Complete(_) => return Ok(()),
-            Outcome::Gap if self.lacks_space => Failure::new(lacking_text(&self.gap, &self.saved), SPACE_HINT),
-            Outcome::Gap => Failure::new(lacking_text(&self.gap, &self.saved), FETCH_HINT),
-            Outcome::Uncompared => Failure::new(
-                "only the state is saved, because no validator sends the folder's newest records for a comparison",
-                FETCH_HINT,
-            ),
-            Outcome::OtherHistory => Failure::new(
-                format!("only the state is saved, because {OTHER_HISTORY}, as after the return of an old disk"),
-                "move the folder away, and also its copies on other machines, and run the command again. Keep the old \
-                 folder: it has the records that the cluster has lost",
-            )
-            .at(path.display().to_string()),
+            Some(Outcome::Complete(_)) | None => return Ok(()),
+            Some(Outcome::Gap) => Failure::new(lacking, if self.lacks_space { SPACE_HINT } else { FETCH_HINT }),
+            Some(Outcome::Uncompared) => {
+                let doubt = "no validator sends the folder's records for a comparison with the cluster's";
+                let message = if self.gap.is_empty() { doubt.into() } else { format!("{lacking}\n  {doubt}") };
+                Failure::new(message, COMPARE_HINT)
+            }
+            Some(Outcome::OtherHistory) => {
+                let message = format!("the run has saved the state and copied no records, because {OTHER_HISTORY}");
+                Failure::new(message, MOVE_HINT).at(path.display().to_string())
+            }
         };
 
         self.causes.iter().for_each(|cause| failure.message.push_str(&format!("\n  {cause}")));
@@ -87,7 +83,7 @@ impl SavedRecords {
 
 /// Why a copy has ended early.
 enum Stop {
-    NoSpace(String),
+    NoSpace,
     /// The packs cannot be written. The state is still worth keeping.
     Packs(io::Error),
     /// The backup's own file cannot be written.
@@ -109,32 +105,37 @@ pub(super) struct RecordCopy<'a> {
 
 impl<'a> RecordCopy<'a> {
     /// Reads what the folder has, and finds out whether that is the cluster's history.
-    pub(super) async fn begin(
-        api: &'a ApiClient,
-        disk: &'a Disk,
-        state: &'a State,
-        folder: Option<&BackupFolder>,
-    ) -> Self {
+    pub(super) async fn begin(job: &Job<'a>, state: &'a State, folder: Option<&BackupFolder>) -> Self {
+        let Job { api, disk, .. } = *job;
         let directory = Directory::of(state, 0);
         let due = state.records_to_back_up();
         let mut inventory = Inventory::new(due.clone());
         let packs = folder.map(|folder| Packs::read(folder.path(), &mut inventory));
 
         let mut history = History::Other;
-        if !inventory.has_other_history() {
+        if !inventory.has_other_history() && (job.may_be_old || !inventory.has_later_records()) {
             let newest = inventory.batches_to_compare(state, folder.is_some_and(|folder| folder.has_complete(state)));
             history = Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await;
         }
+        // A validator that is down does not change what the previous run has found.
+        if matches!(history, History::Unknown { .. }) && folder.is_some_and(BackupFolder::had_other_history) {
+            history = History::Other;
+        }
+
         if history == History::Other {
             inventory.reject_shared();
         }
         Self { api, disk, state, directory, due, inventory, packs, history }
     }
 
+    pub(super) fn has_other_history(&self) -> bool {
+        self.history == History::Other
+    }
+
     /// Ends an attempt whose state was not saved.
     pub(super) fn abandon(self) -> SavedRecords {
-        let outcome = if self.history == History::Other { Outcome::OtherHistory } else { Outcome::Gap };
-        SavedRecords { outcome, packs: self.packs.and_then(Result::ok), ..SavedRecords::default() }
+        let outcome = if self.has_other_history() { Outcome::OtherHistory } else { Outcome::Gap };
+        SavedRecords { outcome: Some(outcome), packs: self.packs.and_then(Result::ok), ..SavedRecords::default() }
     }
 
     /// Appends the section of records to the snapshot in `writer`. In a folder, the records go into the packs.
@@ -142,20 +143,20 @@ impl<'a> RecordCopy<'a> {
         let start = writer.bytes();
         writer.write(SECTION_START)?;
 
-        // New records beside those of another history would hide that history from the next run.
         let missing_before = self.inventory.missing().len();
         let mut written = RecordSet::default();
-        let copied = match &self.history {
-            History::Same => Box::pin(self.copy_missing(writer, &mut written)).await,
-            History::Other => Ok(Vec::new()),
-            History::Unknown(causes) => Ok(causes.clone()),
-        };
+        let copied = Box::pin(self.copy_missing(writer, &mut written)).await;
         let (mut causes, lacks_space) = match copied {
             Ok(causes) => (causes, false),
-            Err(Stop::NoSpace(cause)) => (vec![cause], true),
+            Err(Stop::NoSpace) => (vec![self.disk.describe(Part::Records)], true),
             Err(Stop::Packs(error)) => (vec![pack_failure(&error).message], is_disk_full(&error)),
             Err(Stop::File(failure)) => return Err(failure),
         };
+
+        if let History::Unknown { causes: of_comparison, .. } = &self.history {
+            causes.retain(|cause| !of_comparison.contains(cause));
+            causes.extend_from_slice(of_comparison);
+        }
 
         let missing = self.inventory.missing().clone();
         let given_up = given_up_since(self.api, &missing).await.unwrap_or_else(|failure| {
@@ -163,15 +164,15 @@ impl<'a> RecordCopy<'a> {
             RecordSet::default()
         });
         let gap = missing.clone().without(&given_up);
-        let outcome = match self.history {
+        let outcome = Some(match self.history {
             History::Same if gap.is_empty() => Outcome::Complete(self.inventory.fingerprint()),
             History::Same => Outcome::Gap,
-            History::Unknown(_) => Outcome::Uncompared,
+            History::Unknown { .. } => Outcome::Uncompared,
             History::Other => Outcome::OtherHistory,
-        };
+        });
 
         let all_given_up = self.state.given_up_records().union(&given_up);
-        let summary = Summary { stored: written, given_up: all_given_up, gap: gap.clone(), outcome: Some(outcome) };
+        let summary = Summary { stored: written, given_up: all_given_up, gap: gap.clone(), outcome };
         writer.write(&summary.to_bytes())?;
         if let Some(draft) = writer.draft() {
             read_back(RecordFile { path: draft.into(), start }, self.due)?;
@@ -189,13 +190,24 @@ impl<'a> RecordCopy<'a> {
             packs => packs.as_mut().and_then(|packs| packs.as_mut().ok()),
         };
 
-        let wanted = self.inventory.missing().clone();
+        // New records beside those of another history would hide that history from the next run.
+        let missing = self.inventory.missing().clone();
+        let wanted: RecordSet = match &self.history {
+            History::Same => missing,
+            History::Other => RecordSet::default(),
+            History::Unknown { incarnations, .. } => {
+                missing.ranges().filter(|(of, _)| !incarnations.contains(of)).collect()
+            }
+        };
+
         let bar = progress_bar("records copied", wanted.len());
         let inventory = &mut self.inventory;
         let mut store = |batches: &[SealedBatch]| {
             let frames = write_frames(batches);
             let records = records_of(batches);
-            self.disk.take(Part::Records, frames.len()).map_err(Stop::NoSpace)?;
+            if !self.disk.take(Part::Records, frames.len()) {
+                return Err(Stop::NoSpace);
+            }
             bar.inc(records.len());
 
             if let Some(packs) = &mut packs {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use api::text::shell_word;
-use commands::records::backup_contents::{BackupContents, LACKING_HINT};
+use commands::records::backup_contents::BackupContents;
 use commands::text::{note, pluralize};
 use kernel::records::record_set::RecordSet;
 use kernel::supers::backup::inventory::DueRecords;
@@ -59,7 +59,7 @@ impl BackupRecords {
 fn warn_of_lacking(contents: &BackupContents) {
     if let Err(failure) = contents.require_whole() {
         note(&format!("warning: the restore has worked, but {}", failure.message));
-        note(&format!("if the validators have lost their records too: {LACKING_HINT}"));
+        failure.hint.iter().for_each(|hint| note(&format!("this matters only for `pingward record import`: {hint}")));
     } else if !contents.lacking.is_empty() {
         let count = pluralize(&contents.lacking.len(), "sealed record", "sealed records");
         note(&format!(
