@@ -88,7 +88,7 @@ fn another_history_is_found_without_the_roots_of_the_state() {
     let (lost, _) = back_up(&site, "../backups --keep 1");
 
     let [running, process] = restart(nodes, "rm -r $node/data; mv $node/snapshot $node/data");
-    for options in ["", " --no-records"] {
+    for options in ["", " --no-records", " --read local"] {
         expect_failure(&site, &format!("cluster backup ../backups --keep 1{options}"), "move the folder away");
     }
     fs::remove_file(files_in(&folder.path().join("backups")).pop().unwrap()).unwrap();
@@ -101,6 +101,8 @@ fn another_history_is_found_without_the_roots_of_the_state() {
 
     process.stop();
     expect_failure(&site, "cluster backup ../backups --keep 1", "for a comparison");
+    let (bare, _) = back_up(&site, "../backups --keep 1 --no-records");
+    fs::remove_file(site.folder.join(bare)).unwrap();
     let _process = validator.start();
     wait_for_copies(&site, 2);
     for _ in 0..2 {

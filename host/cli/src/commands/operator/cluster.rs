@@ -62,7 +62,7 @@ impl Cluster {
             Self::Set(set) => set.run().await,
             Self::Page(page) => page.run().await,
             Self::Time(time) => time.run().await,
-            Self::Backup(backup) => backup.run().await,
+            Self::Backup(backup) => Box::pin(backup.run()).await,
             Self::Restore(restore) => restore.run().await,
             Self::Rejoin(rejoin) => rejoin.run().await,
             Self::ConfirmRestore(confirm) => confirm.run().await,

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 use std::path::Path;
+use std::sync::Arc;
 
 use api::problem::Code;
 use api::view::{RecordRange, to_json};
@@ -64,39 +65,37 @@ pub(super) async fn import(
 
 /// Where the batches of a backup are.
 #[derive(Default)]
-struct Places {
-    files: Vec<RecordFile>,
-    batches: Vec<Place>,
-}
+struct Places(Vec<Place>);
 
 struct Place {
     genesis: Genesis,
     seal: LogIndex,
     sequences: RangeInclusive<u64>,
-    /// The position in [`Places::files`].
-    file: usize,
+    file: Arc<RecordFile>,
     offset: u64,
 }
 
 impl Places {
     fn add(&mut self, file: &RecordFile, offset: u64, batch: &SealedBatch) {
-        if self.files.last() != Some(file) {
-            self.files.push(file.clone());
-        }
-
-        let (genesis, seal, sequences) = (batch.genesis(), batch.log_index, batch.sequences());
-        self.batches.push(Place { genesis, seal, sequences, file: self.files.len() - 1, offset });
+        let previous = self.0.last().map(|place| &place.file).filter(|previous| ***previous == *file);
+        let file = previous.map_or_else(|| Arc::new(file.clone()), Arc::clone);
+        self.0.push(Place {
+            genesis: batch.genesis(),
+            seal: batch.log_index,
+            sequences: batch.sequences(),
+            file,
+            offset,
+        });
     }
 
     /// A backup has the newest batches first. But a node links each batch to the one before it, and its streams would
     /// report a gap wherever that one arrived later.
     async fn send(mut self, intact: &RecordSet, upload: &mut Upload<'_>) -> Result<(), Failure> {
-        self.batches.retain(|place| intact.overlaps(place.genesis, &place.sequences));
-        self.batches.sort_unstable_by_key(|place| (place.genesis, place.seal));
+        self.0.retain(|place| intact.overlaps(place.genesis, &place.sequences));
+        self.0.sort_unstable_by_key(|place| (place.genesis, place.seal));
 
-        for place in self.batches {
-            let file = &self.files[place.file];
-            let Some(batch) = file.batch_at(place.offset).map_err(|error| backup_failure(&file.path, error))? else {
+        for Place { file, offset, .. } in self.0 {
+            let Some(batch) = file.batch_at(offset).map_err(|error| backup_failure(&file.path, error))? else {
                 continue;
             };
             // A backup has no lines to name.

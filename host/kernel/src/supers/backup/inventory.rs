@@ -11,7 +11,7 @@
 mod tests;
 
 use core::ops::RangeInclusive;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use minicbor::{Decode, Encode};
 
@@ -44,8 +44,8 @@ pub enum Outcome {
 pub struct DueRecords {
     pub records: RecordSet,
     genesis: Genesis,
-    /// The number of the last ordered record.
-    last_sequence: u64,
+    /// With those that are given up.
+    sealed: RecordSet,
     /// The sequences and the root of the newest sealed batches, oldest first.
     roots: Vec<(RangeInclusive<u64>, Digest)>,
 }
@@ -53,12 +53,14 @@ pub struct DueRecords {
 impl State {
     /// The records that a backup of this state must have.
     pub fn records_to_back_up(&self) -> DueRecords {
-        let sealed = self.batches.values().filter_map(|batch| Some((batch.sequences(), batch.sealed.as_ref()?.root)));
-        let mut roots: Vec<_> = sealed.rev().take(KNOWN_ROOTS).collect();
+        let all_roots =
+            self.batches.values().filter_map(|batch| Some((batch.sequences(), batch.sealed.as_ref()?.root)));
+        let mut roots: Vec<_> = all_roots.rev().take(KNOWN_ROOTS).collect();
         roots.reverse();
 
-        let records = self.sealed_records().without(&self.given_up_records());
-        DueRecords { records, genesis: self.meta.cluster.genesis, last_sequence: self.meta.records.sequence, roots }
+        let sealed = self.sealed_records();
+        let records = sealed.clone().without(&self.given_up_records());
+        DueRecords { records, genesis: self.meta.cluster.genesis, sealed, roots }
     }
 }
 
@@ -97,7 +99,8 @@ pub struct Inventory {
     /// The counted records of shared files for which the state has no root.
     unconfirmed: RecordSet,
     newest_shared: BTreeMap<(Genesis, usize), NewestBatch>,
-    has_later_records: bool,
+    /// The incarnations of the batches that the state does not list as sealed.
+    unlisted: BTreeSet<Genesis>,
     has_other_history: bool,
     fingerprint: [u8; 32],
 }
@@ -109,7 +112,7 @@ impl Inventory {
             due,
             unconfirmed: RecordSet::default(),
             newest_shared: BTreeMap::new(),
-            has_later_records: false,
+            unlisted: BTreeSet::new(),
             has_other_history: false,
             fingerprint: [0; 32],
         }
@@ -124,7 +127,9 @@ impl Inventory {
         }
 
         let (genesis, sequences, root) = (batch.genesis(), batch.sequences(), batch.certificate.attestation.root);
-        self.has_later_records |= genesis == self.due.genesis && *sequences.end() > self.due.last_sequence;
+        if !self.due.sealed.overlaps(genesis, &sequences) {
+            self.unlisted.insert(genesis);
+        }
         if !self.missing.overlaps(genesis, &sequences) {
             return false;
         }
@@ -161,19 +166,15 @@ impl Inventory {
         self.has_other_history
     }
 
-    /// Whether a batch has numbers that the state has not reached. If the state is the newest, the cluster has lost them.
-    pub const fn has_later_records(&self) -> bool {
-        self.has_later_records
+    /// Whether the files have records that the cluster has lost, if the state is its newest. A restore of an older backup
+    /// gives records up on purpose, so those of other incarnations count only if the previous run `had_other_history`.
+    pub fn has_lost_records(&self, had_other_history: bool) -> bool {
+        self.unlisted.iter().any(|genesis| had_other_history || *genesis == self.due.genesis)
     }
 
     /// The batches that a run must compare with those of the validators, because the state has no roots for them.
     /// `was_complete` says whether a run since the cluster's last restore has found the folder complete.
-    pub fn batches_to_compare(&self, state: &State, was_complete: bool) -> Vec<NewestBatch> {
-        // Without validators, the folder has the only copy.
-        if state.validators.set.is_empty() {
-            return Vec::new();
-        }
-
+    pub fn batches_to_compare(&self, was_complete: bool) -> Vec<NewestBatch> {
         // A folder of unknown origin may be mixed, but each of its files has one history. After that comparison, only the
         // present incarnation can seal other records.
         let mut newest: Vec<&NewestBatch> = self.newest_shared.values().collect();

@@ -44,7 +44,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// command saves the rest, names the gap, and fails. Such a backup replaces only a previous one with a gap, and costs no
 /// saved record. With --force, it otherwise goes to FILE.incomplete.
 ///
-/// If the cluster uses the numbers of the folder's records again, as after a start from an old copy of a disk, the command
+/// If the cluster has lost records that the folder has, as after a start from an old copy of a disk, the command
 /// saves only the state, and fails until you move the folder away.
 ///
 /// The cluster records the time for its alerts, `pingward doctor` and the metrics, except after a failure, and with
@@ -95,9 +95,8 @@ impl Backup {
 
         let data_dir = self.connection.selected_config()?.map(|config| config.data_dir);
         let disk = Disk::of(destination.file(), data_dir.as_deref());
-        let may_be_old = matches!(self.read, Some(ReadLevel::Local));
         let has_records = !self.no_records;
-        let job = Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records, may_be_old };
+        let job = Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records };
         let draft = Box::pin(job.write(folder.as_mut())).await.map_err(closed_pipe_fails)?;
         let Draft { writer, state, backup, mut records } = draft;
 
@@ -105,7 +104,7 @@ impl Backup {
         let (file, remark) = commit(writer, &destination, &records)?;
         let cluster = state.meta.cluster.to_string();
         let grade = records.grade();
-        if grade == Grade::Complete && !may_be_old && !destination.is_device() {
+        if grade == Grade::Complete && !matches!(self.read, Some(ReadLevel::Local)) && !destination.is_device() {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }
         let rotated = folder.as_mut().map_or(Ok(()), |folder| folder.rotate(&state, grade, records.packs.take()));

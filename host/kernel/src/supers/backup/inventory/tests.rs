@@ -1,6 +1,4 @@
 use super::*;
-use crate::NodeId;
-use crate::records::validators::Validator;
 use crate::testing::unsigned_batch;
 
 const GENESIS: Genesis = Genesis([1; 16]);
@@ -17,7 +15,7 @@ fn batch(history: &str, number: u64) -> SealedBatch {
 /// The records 1 to 6 of the history `ours`, of which the state has the last two roots.
 fn due() -> DueRecords {
     let roots = (5..=6).map(|number| (number..=number, batch("ours", number).certificate.attestation.root)).collect();
-    DueRecords { records: set(1, 6), genesis: GENESIS, last_sequence: 6, roots }
+    DueRecords { records: set(1, 6), genesis: GENESIS, sealed: set(1, 6), roots }
 }
 
 fn read(parts: &[(&str, RangeInclusive<u64>)]) -> Inventory {
@@ -69,47 +67,37 @@ fn a_backup_that_found_another_history_does_not_count_it_later() {
     assert_eq!(concluded(&[("ours", 1..=4)], Some(Outcome::Uncompared)), set(1, 4));
 }
 
-fn state_with_validator() -> State {
-    let mut state = State::default();
-    state.validators.set.push(Validator {
-        node: NodeId([1; 32]),
-        name: "v".into(),
-        address: "v:1".into(),
-        has_connected: true,
-    });
-    state
-}
-
 #[test]
 fn the_newest_batch_is_compared_unless_the_state_has_its_root() {
-    let state = state_with_validator();
-    assert_eq!(read(&[("ours", 1..=5)]).batches_to_compare(&state, true), []);
+    assert_eq!(read(&[("ours", 1..=5)]).batches_to_compare(true), []);
 
     let newest =
         NewestBatch { genesis: GENESIS, sequences: 4..=4, root: batch("theirs", 4).certificate.attestation.root };
     let inventory = read(&[("theirs", 3..=4), ("theirs", 1..=2)]);
-    assert_eq!(inventory.batches_to_compare(&state, true), [newest]);
-    assert_eq!(inventory.batches_to_compare(&State::default(), true), []);
+    assert_eq!(inventory.batches_to_compare(true), [newest]);
 }
 
 #[test]
 fn each_file_is_compared_until_a_run_is_complete() {
     let mixed = read(&[("theirs", 1..=3), ("ours", 4..=4), ("ours", 5..=6)]);
-    let compared = mixed.batches_to_compare(&state_with_validator(), false);
+    let compared = mixed.batches_to_compare(false);
     assert_eq!(compared.into_iter().map(|batch| batch.sequences).collect::<Vec<_>>(), [3..=3, 4..=4]);
 }
 
 #[test]
-fn records_beyond_the_state_are_noticed() {
-    assert_eq!([6, 7].map(|last| read(&[("ours", 1..=last)]).has_later_records()), [false, true]);
+fn records_beyond_the_state_are_lost_unless_a_restore_has_given_them_up() {
+    assert_eq!([6, 7].map(|last| read(&[("ours", 1..=last)]).has_lost_records(false)), [false, true]);
+
+    let mut restored = Inventory::new(DueRecords { genesis: Genesis([2; 16]), ..due() });
+    restored.add(&batch("ours", 7), Source::Shared(0));
+    assert_eq!([false, true].map(|had_other_history| restored.has_lost_records(had_other_history)), [false, true]);
 }
 
 #[test]
 fn an_earlier_incarnation_is_compared_until_a_run_is_complete() {
     let mut inventory = Inventory::new(DueRecords { genesis: Genesis([2; 16]), ..due() });
     inventory.add(&batch("ours", 6), Source::Shared(0));
-    let compared =
-        [false, true].map(|was_complete| inventory.batches_to_compare(&state_with_validator(), was_complete).len());
+    let compared = [false, true].map(|was_complete| inventory.batches_to_compare(was_complete).len());
     assert_eq!(compared, [1, 0]);
 }
 

@@ -8,7 +8,9 @@ use std::path::Path;
 use kernel::ClusterId;
 use kernel::base::hasher::Hasher;
 
-use super::{HEAD_MAX, Head, MAGIC, TABLES, not_a_snapshot, read_bytes, read_head_bytes, read_rows, unknown_table};
+use super::{
+    FORMAT, HEAD_MAX, Head, MAGIC, TABLES, not_a_snapshot, read_bytes, read_head_bytes, read_rows, unknown_table,
+};
 use crate::Store;
 use crate::error::StoreError;
 use crate::state::rows::last_applied::{LastApplied, LogPosition};
@@ -110,11 +112,14 @@ impl Backup {
         Self::check(spool, &())
     }
 
-    /// The cluster that a file names, also in a newer format. Only its head is read; `None` if that is damaged.
+    /// The cluster that a file names. Only its head is read; `None` if that is damaged. A newer format is an error.
     pub fn cluster_of(path: &Path) -> io::Result<Option<ClusterId>> {
         let start = Spool::of_file(File::open(path)?)?.read(0, 2 * HEAD_MAX)?;
         let head = read_head_bytes(&mut start.as_slice()).ok().and_then(|bytes| minicbor::decode::<Head>(&bytes).ok());
-        Ok(head.map(|head| head.cluster))
+        match head {
+            Some(head) if head.format > FORMAT => Err(io::ErrorKind::Unsupported.into()),
+            head => Ok(head.map(|head| head.cluster)),
+        }
     }
 
     /// Only the rows show where the snapshot ends, so they are parsed while their digest is computed.

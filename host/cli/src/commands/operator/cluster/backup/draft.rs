@@ -23,8 +23,6 @@ pub(super) struct Job<'a> {
     pub destination: &'a Destination,
     pub disk: &'a Disk,
     pub has_records: bool,
-    /// Whether the state may be older than the folder's backups, as with `--read local`.
-    pub may_be_old: bool,
 }
 
 /// A backup that waits for its name.
@@ -43,7 +41,7 @@ type Attempt<'a> = (Draft<'a>, Option<u64>);
 impl<'a> Job<'a> {
     /// If the disk is too full, and the folder has something to spare, the job deletes that and begins again.
     pub(super) async fn write(&self, mut folder: Option<&mut BackupFolder>) -> Result<Draft<'a>, Failure> {
-        let (mut draft, mut unsaved_bytes) = Box::pin(self.attempt(folder.as_deref())).await?;
+        let (mut draft, mut unsaved_bytes) = Box::pin(self.attempt(folder.as_deref_mut())).await?;
 
         if let Some(folder) = &mut folder
             && (unsaved_bytes.is_some() || draft.records.lacks_space)
@@ -61,7 +59,7 @@ impl<'a> Job<'a> {
         // The free space is measured without the draft.
         drop(draft.writer);
         let mut message = format!(
-            "no backup was saved, because its {} MiB exceed the disk's space or your quota\n  {}",
+            "no backup was saved, because it needs {} MiB, more than the disk or your quota allows\n  {}",
             bytes.div_ceil(1 << 20),
             self.disk.describe(Part::State)
         );
@@ -71,7 +69,7 @@ impl<'a> Job<'a> {
         Err(Failure::new(message, SPACE_HINT).at(self.destination.path().display().to_string()))
     }
 
-    async fn attempt(&self, folder: Option<&BackupFolder>) -> Result<Attempt<'a>, Failure> {
+    async fn attempt(&self, folder: Option<&mut BackupFolder>) -> Result<Attempt<'a>, Failure> {
         let mut writer = self.destination.begin()?;
         let (state, unsaved_bytes) = self.download_state(&mut writer).await?;
         let backup = writer.draft().filter(|_| unsaved_bytes.is_none()).map(|draft| {
@@ -80,7 +78,13 @@ impl<'a> Job<'a> {
         let backup = backup.transpose()?;
 
         // Even a backup without records must not push those of another history out of a folder.
-        let copy = Box::pin(RecordCopy::begin(self, &state, folder)).await;
+        let copy = Box::pin(RecordCopy::begin(self.api, self.disk, &state, folder.as_deref())).await;
+        if let Some(folder) =
+            folder.filter(|_| !self.has_records && !copy.has_same_history() && !copy.has_other_history())
+        {
+            folder.spare_backups_with_records();
+        }
+
         let has_section = self.has_records && !state.sealed_records().is_empty() || copy.has_other_history();
         let records = match unsaved_bytes {
             Some(_) => copy.abandon(),

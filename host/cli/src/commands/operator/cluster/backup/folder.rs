@@ -138,6 +138,11 @@ impl BackupFolder {
         self.earlier.last().is_some_and(|backup| backup.grade() == Grade::OtherHistory)
     }
 
+    /// Exempts the backups with records from this run's deletions. They may be the last ones of another history.
+    pub(super) fn spare_backups_with_records(&mut self) {
+        self.earlier.retain(|backup| matches!(Summary::read(&backup.file), Ok(None)));
+    }
+
     /// Deletes what the next file replaces, so call this once that file is on disk. `packs` are those that its run has read.
     pub(super) fn rotate(&mut self, state: &State, grade: Grade, packs: Option<Packs>) -> Result<(), Failure> {
         let directory = Directory::of(state, 0);

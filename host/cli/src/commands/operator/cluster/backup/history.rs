@@ -11,8 +11,7 @@ use kernel::records::sealed_batch::SealedBatch;
 use kernel::supers::backup::inventory::NewestBatch;
 use kernel::{Digest, Genesis};
 
-pub(super) const OTHER_HISTORY: &str =
-    "the folder has records that the cluster has lost, and whose numbers it uses again";
+pub(super) const OTHER_HISTORY: &str = "the folder has records of another history, which the cluster has lost";
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum History {

@@ -21,7 +21,6 @@ use local::files::is_disk_full;
 use store::backup_records::{RecordFile, SECTION_START, Summary, write_frames};
 
 use super::disk::{Disk, SPACE_HINT};
-use super::draft::Job;
 use super::folder::BackupFolder;
 use super::history::{History, OTHER_HISTORY, compare};
 use super::packs::{Packs, pack_failure};
@@ -29,8 +28,9 @@ use super::packs::{Packs, pack_failure};
 const FETCH_HINT: &str = "the backup has everything else; remove the cause, and run the command again. If the validators \
                           have lost these records, `pingward record import` returns them from an older backup. If no copy \
                           is left, `pingward record accept-loss` gives them up";
-const COMPARE_HINT: &str = "start the validators, and run the command again. If they have lost records, as before a \
-                            restore, first run `pingward record import` there with an older backup of this folder";
+const COMPARE_HINT: &str = "start or add the validators, and run the command again. If they have lost records, first run \
+                            `pingward record import` on one of them, with an older backup of this folder. If that does \
+                            not help, move the folder away, and keep it";
 const MOVE_HINT: &str = "move the folder away, and also its copies on other machines, and run the command again. Keep the \
                          old folder, because it has the lost records. If a super runs on an old copy of its disk, also \
                          follow \"An old copy of a disk\" in the manual";
@@ -105,20 +105,25 @@ pub(super) struct RecordCopy<'a> {
 
 impl<'a> RecordCopy<'a> {
     /// Reads what the folder has, and finds out whether that is the cluster's history.
-    pub(super) async fn begin(job: &Job<'a>, state: &'a State, folder: Option<&BackupFolder>) -> Self {
-        let Job { api, disk, .. } = *job;
+    pub(super) async fn begin(
+        api: &'a ApiClient,
+        disk: &'a Disk,
+        state: &'a State,
+        folder: Option<&BackupFolder>,
+    ) -> Self {
         let directory = Directory::of(state, 0);
         let due = state.records_to_back_up();
         let mut inventory = Inventory::new(due.clone());
         let packs = folder.map(|folder| Packs::read(folder.path(), &mut inventory));
 
+        let had_other_history = folder.is_some_and(BackupFolder::had_other_history);
         let mut history = History::Other;
-        if !inventory.has_other_history() && (job.may_be_old || !inventory.has_later_records()) {
-            let newest = inventory.batches_to_compare(state, folder.is_some_and(|folder| folder.has_complete(state)));
+        if !inventory.has_other_history() && !inventory.has_lost_records(had_other_history) {
+            let newest = inventory.batches_to_compare(folder.is_some_and(|folder| folder.has_complete(state)));
             history = Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await;
         }
         // A validator that is down does not change what the previous run has found.
-        if matches!(history, History::Unknown { .. }) && folder.is_some_and(BackupFolder::had_other_history) {
+        if matches!(history, History::Unknown { .. }) && had_other_history {
             history = History::Other;
         }
 
@@ -130,6 +135,11 @@ impl<'a> RecordCopy<'a> {
 
     pub(super) fn has_other_history(&self) -> bool {
         self.history == History::Other
+    }
+
+    /// Whether the folder is known to have only the cluster's history.
+    pub(super) fn has_same_history(&self) -> bool {
+        self.history == History::Same && !matches!(self.packs, Some(Err(_)))
     }
 
     /// Ends an attempt whose state was not saved.

@@ -59,7 +59,7 @@ impl BackupRecords {
 fn warn_of_lacking(contents: &BackupContents) {
     if let Err(failure) = contents.require_whole() {
         note(&format!("warning: the restore has worked, but {}", failure.message));
-        failure.hint.iter().for_each(|hint| note(&format!("this matters only for `pingward record import`: {hint}")));
+        failure.hint.iter().for_each(|hint| note(&format!("hint: {hint}")));
     } else if !contents.lacking.is_empty() {
         let count = pluralize(&contents.lacking.len(), "sealed record", "sealed records");
         note(&format!(
