@@ -116,15 +116,19 @@ impl Lab {
             self.sealed.push(seal_record(&self.validator, &text.join(" ")));
         }
 
-        let bytes =
-            |options: &[&str]| run(&self.site.folder, &[&["cluster", "backup", "-"], options].concat()).stdout.len();
-        let state = bytes(&["--no-records"]) as u64;
-        let records = (bytes(&[]) as u64).saturating_sub(state);
+        let state = self.backup_bytes(&["--no-records"]);
+        let records = self.backup_bytes(&[]).saturating_sub(state);
         self.sizes = [self.sizes[0].max(state), self.sizes[1].max(records)];
 
         // The state grows with each round. The guide's spare space is for one file of records, which is never larger.
         let size = (KEEP + 1) * (self.sizes[0] + (64 << 10)) + 2 * self.sizes[1] + (128 << 10);
         shell(&self.root, &format!("mount -o remount,size={size} disk"));
+    }
+
+    fn backup_bytes(&self, options: &[&str]) -> u64 {
+        let output = run(&self.site.folder, &[&["cluster", "backup", "-"], options].concat());
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        output.stdout.len() as u64
     }
 
     fn choose(&mut self, files: &[PathBuf]) -> PathBuf {
@@ -176,7 +180,8 @@ impl Lab {
 
     /// Leaves space for nothing, for a part of the state, or for the state without its records.
     fn run_on_full_disk(&mut self) {
-        let left = [0, self.sizes[0] / 2, self.sizes[0] + (32 << 10)][self.random.index(3)];
+        let state = self.backup_bytes(&["--no-records"]);
+        let left = [0, state / 2, state + (32 << 10)][self.random.index(3)];
         let free = Space::of(&self.root.join("disk")).unwrap().free_bytes;
         let filler = self.root.join("disk/filler");
         File::create(&filler).unwrap().write_all(&vec![0; free.saturating_sub(left) as usize]).unwrap();

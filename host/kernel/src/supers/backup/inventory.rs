@@ -44,7 +44,7 @@ pub enum Outcome {
 pub struct DueRecords {
     pub records: RecordSet,
     genesis: Genesis,
-    /// With those that are given up.
+    /// All sealed records, including those that are given up.
     sealed: RecordSet,
     /// The sequences and the root of the newest sealed batches, oldest first.
     roots: Vec<(RangeInclusive<u64>, Digest)>,

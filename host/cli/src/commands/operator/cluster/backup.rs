@@ -104,7 +104,8 @@ impl Backup {
         let (file, remark) = commit(writer, &destination, &records)?;
         let cluster = state.meta.cluster.to_string();
         let grade = records.grade();
-        if grade == Grade::Complete && !matches!(self.read, Some(ReadLevel::Local)) && !destination.is_device() {
+        let may_be_old = matches!(self.read, Some(ReadLevel::Local));
+        if grade == Grade::Complete && !may_be_old && !destination.is_device() {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }
         let rotated = folder.as_mut().map_or(Ok(()), |folder| folder.rotate(&state, grade, records.packs.take()));
@@ -123,7 +124,7 @@ impl Backup {
 
         // A closed output must not hide a gap.
         let shown = destination.report(self.connection.output, &summary, text);
-        records.result(&self.file).and(rotated).and(shown)
+        records.result(&self.file, may_be_old).and(rotated).and(shown)
     }
 }
 

@@ -117,7 +117,9 @@ impl Backup {
         let start = Spool::of_file(File::open(path)?)?.read(0, 2 * HEAD_MAX)?;
         let head = read_head_bytes(&mut start.as_slice()).ok().and_then(|bytes| minicbor::decode::<Head>(&bytes).ok());
         match head {
-            Some(head) if head.format > FORMAT => Err(io::ErrorKind::Unsupported.into()),
+            Some(head) if head.format > FORMAT && head.release != env!("CARGO_PKG_VERSION") => {
+                Err(io::ErrorKind::Unsupported.into())
+            }
             head => Ok(head.map(|head| head.cluster)),
         }
     }

@@ -125,11 +125,14 @@ impl BackupFolder {
         &self.path
     }
 
-    /// Whether a run since the cluster's last restore has found the folder's records complete.
-    pub(super) fn has_complete(&self, state: &State) -> bool {
+    /// Whether a run since the cluster's last restore has found the folder complete. That run must have listed all `due`
+    /// records of earlier incarnations, because an import can add to those.
+    pub(super) fn has_complete(&self, cluster: &ClusterId, due: &RecordSet) -> bool {
+        let of_earlier = due.clone().without(&due.within(cluster.genesis));
         self.earlier.iter().any(|backup| {
-            matches!(&backup.cluster, Ok(Some(cluster)) if *cluster == state.meta.cluster)
+            matches!(&backup.cluster, Ok(Some(named)) if named == cluster)
                 && matches!(backup.summary.outcome, Some(Outcome::Complete(_)))
+                && backup.summary.due.as_ref().is_some_and(|listed| of_earlier.clone().without(listed).is_empty())
         })
     }
 
@@ -140,7 +143,14 @@ impl BackupFolder {
 
     /// Exempts the backups with records from this run's deletions. They may be the last ones of another history.
     pub(super) fn spare_backups_with_records(&mut self) {
+        let before = self.earlier.len();
         self.earlier.retain(|backup| matches!(Summary::read(&backup.file), Ok(None)));
+        if self.earlier.len() < before {
+            let count = pluralize(&(before - self.earlier.len()), "backup", "backups");
+            note(&format!(
+                "warning: kept {count} with records, because the folder cannot be compared with the cluster"
+            ));
+        }
     }
 
     /// Deletes what the next file replaces, so call this once that file is on disk. `packs` are those that its run has read.
@@ -223,7 +233,7 @@ impl BackupFolder {
         let foreign: Vec<&EarlierBackup> = self.earlier.iter().filter(|backup| !backup.is_own(directory)).collect();
         if let Some(newest) = foreign.last() {
             note(&format!(
-                "warning: kept {} of another cluster, or unreadable, such as {}. If this super has lost its data, restore \
+                "warning: kept {} of another cluster, of a newer release, or unreadable, such as {}. If this super has lost its data, restore \
                  the newest of them; otherwise move them away",
                 pluralize(&foreign.len(), "backup that is", "backups that are"),
                 newest.file.display()
@@ -290,6 +300,26 @@ mod tests {
         let mut left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, [names[1], names[2], "000003-19700101T000000Z.backup", names[3]]);
+    }
+
+    #[test]
+    fn a_comparison_lasts_until_an_import_adds_records_of_an_earlier_incarnation() {
+        let dir = tempfile::tempdir().unwrap();
+        let cluster = kernel::testing::cluster_id();
+        let due = |earlier: u64, present: u64| {
+            RecordSet::from_iter([(kernel::Genesis([1; 16]), 1..=earlier), (cluster.genesis, 1..=present)])
+        };
+
+        let mut folder = BackupFolder::open(dir.path(), NonZeroUsize::MIN).unwrap();
+        let outcome = Some(Outcome::Complete(kernel::Digest([0; 32])));
+        let summary = Summary { outcome, due: Some(due(1, 1)), ..Summary::default() };
+        let file = dir.path().join("none");
+        folder.earlier.push(EarlierBackup {
+            cluster: Ok(Some(cluster.clone())),
+            summary,
+            ..EarlierBackup::read(1, file)
+        });
+        assert_eq!([due(1, 9), due(2, 1)].map(|due| folder.has_complete(&cluster, &due)), [true, false]);
     }
 
     #[test]

@@ -59,8 +59,9 @@ impl SavedRecords {
         self.outcome.map_or(Grade::Complete, Grade::from)
     }
 
-    /// Fails unless the backup is complete. `path` is the file or folder that the user has named.
-    pub(super) fn result(&self, path: &Path) -> Result<(), Failure> {
+    /// Fails unless the backup is complete. `path` is the file or folder that the user has named. A state that
+    /// `may_be_old` can lack records that the cluster has.
+    pub(super) fn result(&self, path: &Path, may_be_old: bool) -> Result<(), Failure> {
         let lacking = lacking_text(&self.gap, &self.saved);
         let mut failure = match self.outcome {
             Some(Outcome::Complete(_)) | None => return Ok(()),
@@ -70,6 +71,10 @@ impl SavedRecords {
                 let message = if self.gap.is_empty() { doubt.into() } else { format!("{lacking}\n  {doubt}") };
                 Failure::new(message, COMPARE_HINT)
             }
+            Some(Outcome::OtherHistory) if may_be_old => Failure::new(
+                "the run has saved the state and copied no records, because the folder has records that this state lacks",
+                "this super's own state may only be old; run the command without --read local once there is a leader",
+            ),
             Some(Outcome::OtherHistory) => {
                 let message = format!("the run has saved the state and copied no records, because {OTHER_HISTORY}");
                 Failure::new(message, MOVE_HINT).at(path.display().to_string())
@@ -119,7 +124,8 @@ impl<'a> RecordCopy<'a> {
         let had_other_history = folder.is_some_and(BackupFolder::had_other_history);
         let mut history = History::Other;
         if !inventory.has_other_history() && !inventory.has_lost_records(had_other_history) {
-            let newest = inventory.batches_to_compare(folder.is_some_and(|folder| folder.has_complete(state)));
+            let was_complete = folder.is_some_and(|folder| folder.has_complete(&state.meta.cluster, &due.records));
+            let newest = inventory.batches_to_compare(was_complete);
             history = Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await;
         }
         // A validator that is down does not change what the previous run has found.
@@ -182,7 +188,8 @@ impl<'a> RecordCopy<'a> {
         });
 
         let all_given_up = self.state.given_up_records().union(&given_up);
-        let summary = Summary { stored: written, given_up: all_given_up, gap: gap.clone(), outcome };
+        let due = Some(self.due.records.clone());
+        let summary = Summary { stored: written, given_up: all_given_up, gap: gap.clone(), outcome, due };
         writer.write(&summary.to_bytes())?;
         if let Some(draft) = writer.draft() {
             read_back(RecordFile { path: draft.into(), start }, self.due)?;
