@@ -57,7 +57,7 @@ pub struct Summary {
     /// `None` in a pack, and in a backup of 0.16.0.
     #[n(3)]
     pub outcome: Option<Outcome>,
-    /// The records that the backup's state lists; `None` where `outcome` is.
+    /// The records that the backup's state lists; `None` in a pack, and in a backup of 0.16.0.
     #[n(4)]
     pub due: Option<RecordSet>,
 }

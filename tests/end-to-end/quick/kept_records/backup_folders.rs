@@ -88,10 +88,11 @@ fn another_history_is_found_without_the_roots_of_the_state() {
     let (lost, _) = back_up(&site, "../backups --keep 1");
 
     let [running, process] = restart(nodes, "rm -r $node/data; mv $node/snapshot $node/data");
-    for options in ["", " --no-records"] {
+    expect_failure(&site, "cluster backup ../backups --keep 1 --read local", "this super's own state lacks");
+    fs::remove_file(files_in(&folder.path().join("backups")).pop().unwrap()).unwrap();
+    for options in ["", " --no-records", " --read local"] {
         expect_failure(&site, &format!("cluster backup ../backups --keep 1{options}"), "move the folder away");
     }
-    expect_failure(&site, "cluster backup ../backups --keep 1 --read local", "may only be old");
     fs::remove_file(files_in(&folder.path().join("backups")).pop().unwrap()).unwrap();
     seal_record(&validator, "real");
     running.stop();
@@ -101,7 +102,7 @@ fn another_history_is_found_without_the_roots_of_the_state() {
     wait_for_rounds(&site.api, 2);
 
     process.stop();
-    expect_failure(&site, "cluster backup ../backups --keep 1", "for a comparison");
+    expect_failure(&site, "cluster backup ../backups --keep 1", "could not be compared");
     let (bare, _) = back_up(&site, "../backups --keep 1 --no-records");
     fs::remove_file(site.folder.join(bare)).unwrap();
     let _process = validator.start();

@@ -95,8 +95,9 @@ impl Backup {
 
         let data_dir = self.connection.selected_config()?.map(|config| config.data_dir);
         let disk = Disk::of(destination.file(), data_dir.as_deref());
+        let may_be_old = matches!(self.read, Some(ReadLevel::Local));
         let has_records = !self.no_records;
-        let job = Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records };
+        let job = Job { api: &api, route: &route, destination: &destination, disk: &disk, has_records, may_be_old };
         let draft = Box::pin(job.write(folder.as_mut())).await.map_err(closed_pipe_fails)?;
         let Draft { writer, state, backup, mut records } = draft;
 
@@ -104,7 +105,6 @@ impl Backup {
         let (file, remark) = commit(writer, &destination, &records)?;
         let cluster = state.meta.cluster.to_string();
         let grade = records.grade();
-        let may_be_old = matches!(self.read, Some(ReadLevel::Local));
         if grade == Grade::Complete && !may_be_old && !destination.is_device() {
             report(&api, &StoredBackup { cluster: cluster.clone() }).await;
         }

@@ -112,12 +112,13 @@ impl Backup {
         Self::check(spool, &())
     }
 
-    /// The cluster that a file names. Only its head is read; `None` if that is damaged. A newer format is an error.
+    /// The cluster that a file names. Only its head is read; `None` if that is damaged. The format of a
+    /// newer release is an error.
     pub fn cluster_of(path: &Path) -> io::Result<Option<ClusterId>> {
         let start = Spool::of_file(File::open(path)?)?.read(0, 2 * HEAD_MAX)?;
         let head = read_head_bytes(&mut start.as_slice()).ok().and_then(|bytes| minicbor::decode::<Head>(&bytes).ok());
         match head {
-            Some(head) if head.format > FORMAT && head.release != env!("CARGO_PKG_VERSION") => {
+            Some(head) if head.format > FORMAT && numbers(&head.release) > numbers(env!("CARGO_PKG_VERSION")) => {
                 Err(io::ErrorKind::Unsupported.into())
             }
             head => Ok(head.map(|head| head.cluster)),
@@ -187,6 +188,11 @@ impl Store {
         let report = |position: u64| progress.report(BackupStep::Restoring, position, backup.len());
         self.replace(&mut SpoolReader::reporting(&backup.spool, &report), backup.head.clone())
     }
+}
+
+/// The parts of a release's name, for a comparison.
+fn numbers(release: &str) -> Vec<u64> {
+    release.split(['.', '-']).map_while(|part| part.parse().ok()).collect()
 }
 
 struct HashingReader<'a> {

@@ -23,6 +23,8 @@ pub(super) struct Job<'a> {
     pub destination: &'a Destination,
     pub disk: &'a Disk,
     pub has_records: bool,
+    /// Whether the state may be older than the folder's backups, as with `--read local`.
+    pub may_be_old: bool,
 }
 
 /// A backup that waits for its name.
@@ -78,7 +80,7 @@ impl<'a> Job<'a> {
         let backup = backup.transpose()?;
 
         // Even a backup without records must not push those of another history out of a folder.
-        let copy = Box::pin(RecordCopy::begin(self.api, self.disk, &state, folder.as_deref())).await;
+        let copy = Box::pin(RecordCopy::begin(self, &state, folder.as_deref())).await;
         if let Some(folder) =
             folder.filter(|_| !self.has_records && !copy.has_same_history() && !copy.has_other_history())
         {

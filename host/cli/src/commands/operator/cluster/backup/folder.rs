@@ -147,9 +147,7 @@ impl BackupFolder {
         self.earlier.retain(|backup| matches!(Summary::read(&backup.file), Ok(None)));
         if self.earlier.len() < before {
             let count = pluralize(&(before - self.earlier.len()), "backup", "backups");
-            note(&format!(
-                "warning: kept {count} with records, because the folder cannot be compared with the cluster"
-            ));
+            note(&format!("warning: kept {count} with records, until a run can compare the folder with the cluster"));
         }
     }
 
@@ -233,8 +231,8 @@ impl BackupFolder {
         let foreign: Vec<&EarlierBackup> = self.earlier.iter().filter(|backup| !backup.is_own(directory)).collect();
         if let Some(newest) = foreign.last() {
             note(&format!(
-                "warning: kept {} of another cluster, of a newer release, or unreadable, such as {}. If this super has lost its data, restore \
-                 the newest of them; otherwise move them away",
+                "warning: kept {} of another cluster, of a newer release, or unreadable, such as {}. If this super has lost \
+                 its data, restore the newest of them; otherwise move them away",
                 pluralize(&foreign.len(), "backup that is", "backups that are"),
                 newest.file.display()
             ));

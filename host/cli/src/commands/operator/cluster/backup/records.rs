@@ -11,6 +11,7 @@ use commands::files::Writer;
 use commands::progress::progress_bar;
 use commands::records::backup_contents::{count_intact, lacking_text};
 use commands::records::backup_copy::{RecordSource, records_of};
+use commands::records::saved::ranges::incarnations;
 use kernel::State;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
@@ -21,6 +22,7 @@ use local::files::is_disk_full;
 use store::backup_records::{RecordFile, SECTION_START, Summary, write_frames};
 
 use super::disk::{Disk, SPACE_HINT};
+use super::draft::Job;
 use super::folder::BackupFolder;
 use super::history::{History, OTHER_HISTORY, compare};
 use super::packs::{Packs, pack_failure};
@@ -31,6 +33,7 @@ const FETCH_HINT: &str = "the backup has everything else; remove the cause, and 
 const COMPARE_HINT: &str = "start or add the validators, and run the command again. If they have lost records, first run \
                             `pingward record import` on one of them, with an older backup of this folder. If that does \
                             not help, move the folder away, and keep it";
+const LOCAL_HINT: &str = "run the command without --read local once there is a leader, or name a file instead";
 const MOVE_HINT: &str = "move the folder away, and also its copies on other machines, and run the command again. Keep the \
                          old folder, because it has the lost records. If a super runs on an old copy of its disk, also \
                          follow \"An old copy of a disk\" in the manual";
@@ -67,14 +70,10 @@ impl SavedRecords {
             Some(Outcome::Complete(_)) | None => return Ok(()),
             Some(Outcome::Gap) => Failure::new(lacking, if self.lacks_space { SPACE_HINT } else { FETCH_HINT }),
             Some(Outcome::Uncompared) => {
-                let doubt = "no validator sends the folder's records for a comparison with the cluster's";
+                let doubt = "the folder's records could not be compared with the cluster's";
                 let message = if self.gap.is_empty() { doubt.into() } else { format!("{lacking}\n  {doubt}") };
-                Failure::new(message, COMPARE_HINT)
+                Failure::new(message, if may_be_old { LOCAL_HINT } else { COMPARE_HINT })
             }
-            Some(Outcome::OtherHistory) if may_be_old => Failure::new(
-                "the run has saved the state and copied no records, because the folder has records that this state lacks",
-                "this super's own state may only be old; run the command without --read local once there is a leader",
-            ),
             Some(Outcome::OtherHistory) => {
                 let message = format!("the run has saved the state and copied no records, because {OTHER_HISTORY}");
                 Failure::new(message, MOVE_HINT).at(path.display().to_string())
@@ -110,25 +109,26 @@ pub(super) struct RecordCopy<'a> {
 
 impl<'a> RecordCopy<'a> {
     /// Reads what the folder has, and finds out whether that is the cluster's history.
-    pub(super) async fn begin(
-        api: &'a ApiClient,
-        disk: &'a Disk,
-        state: &'a State,
-        folder: Option<&BackupFolder>,
-    ) -> Self {
+    pub(super) async fn begin(job: &Job<'a>, state: &'a State, folder: Option<&BackupFolder>) -> Self {
+        let Job { api, disk, may_be_old, .. } = *job;
         let directory = Directory::of(state, 0);
         let due = state.records_to_back_up();
         let mut inventory = Inventory::new(due.clone());
         let packs = folder.map(|folder| Packs::read(folder.path(), &mut inventory));
 
         let had_other_history = folder.is_some_and(BackupFolder::had_other_history);
-        let mut history = History::Other;
-        if !inventory.has_other_history() && !inventory.has_lost_records(had_other_history) {
+        let has_lost_records = inventory.has_lost_records(had_other_history);
+        let mut history = if inventory.has_other_history() || has_lost_records && !may_be_old {
+            History::Other
+        } else if has_lost_records {
+            let causes = vec!["the folder has records that this super's own state lacks".into()];
+            History::Unknown { incarnations: incarnations(&due.records), causes }
+        } else {
             let was_complete = folder.is_some_and(|folder| folder.has_complete(&state.meta.cluster, &due.records));
             let newest = inventory.batches_to_compare(was_complete);
-            history = Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await;
-        }
-        // A validator that is down does not change what the previous run has found.
+            Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await
+        };
+        // A failed comparison does not change what the previous run has found.
         if matches!(history, History::Unknown { .. }) && had_other_history {
             history = History::Other;
         }
