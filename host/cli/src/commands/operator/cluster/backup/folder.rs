@@ -110,8 +110,13 @@ impl BackupFolder {
             }
         }
         earlier.sort_by(|one, next| (one.number, &one.file).cmp(&(next.number, &next.file)));
-        // If the packs are there and cannot be used, the run reports that after it has saved the state.
-        let _ = delete_drafts(path);
+
+        // The state is worth saving even if the packs cannot be used.
+        if let Err(error) = delete_drafts(path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            note(&format!("warning: the unfinished files in the folder `records` cannot be deleted: {error}"));
+        }
 
         Ok(Self { path: path.into(), keep, earlier, _lock: lock })
     }
