@@ -122,7 +122,7 @@ impl BackupContents {
 
         let doubt = match summary.outcome {
             _ if is_damaged => Some("the end of the backup is damaged"),
-            Some(Outcome::Uncompared) => {
+            Some(Outcome::Uncompared | Outcome::Behind) => {
                 Some("the backup may have records of another history, because its run could not compare them")
             }
             Some(_) | None => None,

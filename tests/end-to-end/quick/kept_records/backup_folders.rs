@@ -89,7 +89,6 @@ fn another_history_is_found_without_the_roots_of_the_state() {
 
     let [running, process] = restart(nodes, "rm -r $node/data; mv $node/snapshot $node/data");
     expect_failure(&site, "cluster backup ../backups --keep 1 --read local", "this super's own state lacks");
-    fs::remove_file(files_in(&folder.path().join("backups")).pop().unwrap()).unwrap();
     for options in ["", " --no-records", " --read local"] {
         expect_failure(&site, &format!("cluster backup ../backups --keep 1{options}"), "move the folder away");
     }
@@ -147,6 +146,32 @@ fn new_records_are_copied_while_the_restored_ones_wait_for_their_import() {
 
     new.run_ok(&["record", "import", &restored]);
     assert_eq!(back_up(&site, "../backups --keep 7").1, json!({ "saved": 2, "copied": 0, "lacking": 0 }));
+}
+
+#[test]
+fn a_local_read_from_before_the_first_record_deletes_nothing_and_stops_no_later_run() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, running) = start_super(folder.path(), "");
+    running.stop();
+    shell(&site.folder, "cp -a data early");
+    let running = site.start();
+    let (validator, process) = start_validator(folder.path(), "validator", &site, "");
+    seal_record(&validator, "a");
+    let (complete, _) = back_up(&site, "backups --keep 1");
+    process.stop();
+    running.stop();
+
+    shell(&site.folder, "mv data current && mv early data");
+    let running = site.start();
+    for _ in 0..2 {
+        expect_failure(&site, "cluster backup backups --keep 1 --read local", "this super's own state lacks");
+    }
+    assert!(site.folder.join(complete).exists() && files_in(&site.folder.join("backups")).len() == 2);
+    running.stop();
+
+    shell(&site.folder, "rm -r data && mv current data");
+    let _running = site.start();
+    assert_eq!(back_up(&site, "backups --keep 1").1["saved"], 1);
 }
 
 #[test]

@@ -37,6 +37,9 @@ pub enum Outcome {
     /// The folder has the records of another history.
     #[n(3)]
     OtherHistory,
+    /// The state came from a local read, and lacks records that the folder has. It may be old, or of another history.
+    #[n(4)]
+    Behind,
 }
 
 /// What a state says about the records of its backup.
@@ -198,7 +201,9 @@ impl Inventory {
         let is_mixed = match outcome {
             Some(Outcome::Complete(fingerprint)) if self.missing.is_empty() => fingerprint != self.fingerprint(),
             Some(Outcome::OtherHistory) => true,
-            Some(Outcome::Complete(_) | Outcome::Gap | Outcome::Uncompared) | None => self.has_other_history,
+            Some(Outcome::Complete(_) | Outcome::Gap | Outcome::Uncompared | Outcome::Behind) | None => {
+                self.has_other_history
+            }
         };
         if is_mixed {
             self.reject_shared();

@@ -13,7 +13,7 @@ pub enum Grade {
     Complete,
     /// It lacks records, or may lack some.
     Incomplete,
-    /// It has only a state, because the folder has another history.
+    /// It has only a state, because the folder has another history, or may have one.
     OtherHistory,
 }
 
@@ -22,7 +22,7 @@ impl From<Outcome> for Grade {
         match outcome {
             Outcome::Complete(_) => Self::Complete,
             Outcome::Gap | Outcome::Uncompared => Self::Incomplete,
-            Outcome::OtherHistory => Self::OtherHistory,
+            Outcome::OtherHistory | Outcome::Behind => Self::OtherHistory,
         }
     }
 }

@@ -124,7 +124,7 @@ impl Backup {
 
         // A closed output must not hide a gap.
         let shown = destination.report(self.connection.output, &summary, text);
-        records.result(&self.file, may_be_old).and(rotated).and(shown)
+        records.result(&self.file).and(rotated).and(shown)
     }
 }
 

@@ -207,3 +207,25 @@ impl Read for HashingReader<'_> {
         Ok(len)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_later_release_can_have_a_newer_format() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let cluster = kernel::testing::cluster_id();
+        for (release, is_newer) in [("0.9.0", false), (env!("CARGO_PKG_VERSION"), false), ("99.0.0", true)] {
+            let head = kernel::base::cbor::to_bytes(&Head {
+                format: FORMAT + 2,
+                release: release.into(),
+                cluster: cluster.clone(),
+                last_applied: LastApplied::default(),
+                history: Default::default(),
+            });
+            std::fs::write(&file, [MAGIC, &(head.len() as u32).to_be_bytes(), &head].concat()).unwrap();
+            assert_eq!(Backup::cluster_of(file.path()).ok(), (!is_newer).then(|| Some(cluster.clone())), "{release}");
+        }
+    }
+}

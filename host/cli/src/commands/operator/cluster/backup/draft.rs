@@ -8,7 +8,7 @@ use commands::files::{Destination, Writer};
 use commands::progress::{BackupBar, download_line};
 use commands::records::backup_contents::backup_failure;
 use kernel::State;
-use kernel::supers::backup::rotation::Grade;
+use kernel::supers::backup::inventory::Outcome;
 use kernel::supers::backup::space::Part;
 use store::Backup;
 
@@ -65,7 +65,7 @@ impl<'a> Job<'a> {
             bytes.div_ceil(1 << 20),
             self.disk.describe(Part::State)
         );
-        if draft.records.grade() == Grade::OtherHistory {
+        if draft.records.outcome == Some(Outcome::OtherHistory) {
             message.push_str(&format!("\n  also, {OTHER_HISTORY}, so move that folder away"));
         }
         Err(Failure::new(message, SPACE_HINT).at(self.destination.path().display().to_string()))
@@ -81,13 +81,11 @@ impl<'a> Job<'a> {
 
         // Even a backup without records must not push those of another history out of a folder.
         let copy = Box::pin(RecordCopy::begin(self, &state, folder.as_deref())).await;
-        if let Some(folder) =
-            folder.filter(|_| !self.has_records && !copy.has_same_history() && !copy.has_other_history())
-        {
+        let has_section = self.has_records && !state.sealed_records().is_empty() || copy.conflict().is_some();
+        if let Some(folder) = folder.filter(|_| !has_section && !copy.has_same_history()) {
             folder.spare_backups_with_records();
         }
 
-        let has_section = self.has_records && !state.sealed_records().is_empty() || copy.has_other_history();
         let records = match unsaved_bytes {
             Some(_) => copy.abandon(),
             None if has_section => Box::pin(copy.save(&mut writer)).await?,

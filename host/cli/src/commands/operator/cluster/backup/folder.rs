@@ -113,9 +113,12 @@ impl BackupFolder {
 
         // The state is worth saving even if the packs cannot be used.
         if let Err(error) = delete_drafts(path)
-            && error.kind() != io::ErrorKind::NotFound
+            && !matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
         {
-            note(&format!("warning: the unfinished files in the folder `records` cannot be deleted: {error}"));
+            note(&format!(
+                "warning: cannot tidy the folder `records` in {}: {error}; check its owner and mode",
+                path.display()
+            ));
         }
 
         Ok(Self { path: path.into(), keep, earlier, _lock: lock })
@@ -143,7 +146,7 @@ impl BackupFolder {
 
     /// Whether the previous run has found another history.
     pub(super) fn had_other_history(&self) -> bool {
-        self.earlier.last().is_some_and(|backup| backup.grade() == Grade::OtherHistory)
+        self.earlier.last().is_some_and(|backup| backup.summary.outcome == Some(Outcome::OtherHistory))
     }
 
     /// Exempts the backups with records from this run's deletions. They may be the last ones of another history.

@@ -17,6 +17,8 @@ pub(super) const OTHER_HISTORY: &str = "the folder has records of another histor
 pub(super) enum History {
     Same,
     Other,
+    /// See [`Outcome::Behind`](kernel::supers::backup::inventory::Outcome::Behind).
+    Behind,
     /// No validator has sent a batch of these incarnations.
     Unknown {
         incarnations: BTreeSet<Genesis>,

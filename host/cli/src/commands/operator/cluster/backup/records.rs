@@ -11,7 +11,6 @@ use commands::files::Writer;
 use commands::progress::progress_bar;
 use commands::records::backup_contents::{count_intact, lacking_text};
 use commands::records::backup_copy::{RecordSource, records_of};
-use commands::records::saved::ranges::incarnations;
 use kernel::State;
 use kernel::records::record_set::RecordSet;
 use kernel::records::sealed_batch::SealedBatch;
@@ -33,7 +32,8 @@ const FETCH_HINT: &str = "the backup has everything else; remove the cause, and 
 const COMPARE_HINT: &str = "start or add the validators, and run the command again. If they have lost records, first run \
                             `pingward record import` on one of them, with an older backup of this folder. If that does \
                             not help, move the folder away, and keep it";
-const LOCAL_HINT: &str = "run the command without --read local once there is a leader, or name a file instead";
+const LOCAL_HINT: &str =
+    "run the command without --read local once there is a leader. Until then, back up into a file, without --keep";
 const MOVE_HINT: &str = "move the folder away, and also its copies on other machines, and run the command again. Keep the \
                          old folder, because it has the lost records. If a super runs on an old copy of its disk, also \
                          follow \"An old copy of a disk\" in the manual";
@@ -62,9 +62,8 @@ impl SavedRecords {
         self.outcome.map_or(Grade::Complete, Grade::from)
     }
 
-    /// Fails unless the backup is complete. `path` is the file or folder that the user has named. A state that
-    /// `may_be_old` can lack records that the cluster has.
-    pub(super) fn result(&self, path: &Path, may_be_old: bool) -> Result<(), Failure> {
+    /// Fails unless the backup is complete. `path` is the file or folder that the user has named.
+    pub(super) fn result(&self, path: &Path) -> Result<(), Failure> {
         let lacking = lacking_text(&self.gap, &self.saved);
         let mut failure = match self.outcome {
             Some(Outcome::Complete(_)) | None => return Ok(()),
@@ -72,8 +71,12 @@ impl SavedRecords {
             Some(Outcome::Uncompared) => {
                 let doubt = "the folder's records could not be compared with the cluster's";
                 let message = if self.gap.is_empty() { doubt.into() } else { format!("{lacking}\n  {doubt}") };
-                Failure::new(message, if may_be_old { LOCAL_HINT } else { COMPARE_HINT })
+                Failure::new(message, COMPARE_HINT)
             }
+            Some(Outcome::Behind) => Failure::new(
+                "the run has saved the state and copied no records, because this super's own state lacks some of the folder's",
+                LOCAL_HINT,
+            ),
             Some(Outcome::OtherHistory) => {
                 let message = format!("the run has saved the state and copied no records, because {OTHER_HISTORY}");
                 Failure::new(message, MOVE_HINT).at(path.display().to_string())
@@ -121,15 +124,14 @@ impl<'a> RecordCopy<'a> {
         let mut history = if inventory.has_other_history() || has_lost_records && !may_be_old {
             History::Other
         } else if has_lost_records {
-            let causes = vec!["the folder has records that this super's own state lacks".into()];
-            History::Unknown { incarnations: incarnations(&due.records), causes }
+            History::Behind
         } else {
             let was_complete = folder.is_some_and(|folder| folder.has_complete(&state.meta.cluster, &due.records));
             let newest = inventory.batches_to_compare(was_complete);
             Box::pin(compare(RecordSource { api, directory: &directory, due: &due }, &newest)).await
         };
         // A failed comparison does not change what the previous run has found.
-        if matches!(history, History::Unknown { .. }) && had_other_history {
+        if matches!(history, History::Unknown { .. } | History::Behind) && had_other_history {
             history = History::Other;
         }
 
@@ -139,8 +141,13 @@ impl<'a> RecordCopy<'a> {
         Self { api, disk, state, directory, due, inventory, packs, history }
     }
 
-    pub(super) fn has_other_history(&self) -> bool {
-        self.history == History::Other
+    /// The outcome of a run that must leave the folder as it is.
+    pub(super) const fn conflict(&self) -> Option<Outcome> {
+        match self.history {
+            History::Other => Some(Outcome::OtherHistory),
+            History::Behind => Some(Outcome::Behind),
+            History::Same | History::Unknown { .. } => None,
+        }
     }
 
     /// Whether the folder is known to have only the cluster's history.
@@ -150,7 +157,7 @@ impl<'a> RecordCopy<'a> {
 
     /// Ends an attempt whose state was not saved.
     pub(super) fn abandon(self) -> SavedRecords {
-        let outcome = if self.has_other_history() { Outcome::OtherHistory } else { Outcome::Gap };
+        let outcome = self.conflict().unwrap_or(Outcome::Gap);
         SavedRecords { outcome: Some(outcome), packs: self.packs.and_then(Result::ok), ..SavedRecords::default() }
     }
 
@@ -185,6 +192,7 @@ impl<'a> RecordCopy<'a> {
             History::Same => Outcome::Gap,
             History::Unknown { .. } => Outcome::Uncompared,
             History::Other => Outcome::OtherHistory,
+            History::Behind => Outcome::Behind,
         });
 
         let all_given_up = self.state.given_up_records().union(&given_up);
@@ -211,7 +219,7 @@ impl<'a> RecordCopy<'a> {
         let missing = self.inventory.missing().clone();
         let wanted: RecordSet = match &self.history {
             History::Same => missing,
-            History::Other => RecordSet::default(),
+            History::Other | History::Behind => RecordSet::default(),
             History::Unknown { incarnations, .. } => {
                 missing.ranges().filter(|(of, _)| !incarnations.contains(of)).collect()
             }
