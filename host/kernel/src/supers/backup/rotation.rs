@@ -85,7 +85,9 @@ mod tests {
     #[test]
     fn no_backup_of_another_history_is_deleted() {
         for rule in [deleted, deleted_for_space] {
-            assert!(rule(&[Complete, Complete, Incomplete], OtherHistory, 1).is_empty());
+            for outcome in [Outcome::OtherHistory, Outcome::Behind] {
+                assert!(rule(&[Complete, Complete, Incomplete], outcome.into(), 1).is_empty());
+            }
             assert_eq!(rule(&[Complete, Incomplete, OtherHistory], OtherHistory, 1), [2]);
         }
     }

@@ -29,9 +29,9 @@ use super::packs::{Packs, pack_failure};
 const FETCH_HINT: &str = "the backup has everything else; remove the cause, and run the command again. If the validators \
                           have lost these records, `pingward record import` returns them from an older backup. If no copy \
                           is left, `pingward record accept-loss` gives them up";
-const COMPARE_HINT: &str = "start or add the validators, and run the command again. If they have lost records, first run \
-                            `pingward record import` on one of them, with an older backup of this folder. If that does \
-                            not help, move the folder away, and keep it";
+const COMPARE_HINT: &str = "start or add the validators, and run the command again, without --read local. If they have \
+                            lost records, first run `pingward record import` on one of them, with an older backup of \
+                            this folder. If that does not help, move the folder away, and keep it";
 const LOCAL_HINT: &str =
     "run the command without --read local once there is a leader. Until then, back up into a file, without --keep";
 const MOVE_HINT: &str = "move the folder away, and also its copies on other machines, and run the command again. Keep the \
@@ -74,7 +74,7 @@ impl SavedRecords {
                 Failure::new(message, COMPARE_HINT)
             }
             Some(Outcome::Behind) => Failure::new(
-                "the run has saved the state and copied no records, because this super's own state lacks some of the folder's",
+                "the run has saved only the state, because this super's own state lacks records that the folder has",
                 LOCAL_HINT,
             ),
             Some(Outcome::OtherHistory) => {
@@ -141,7 +141,7 @@ impl<'a> RecordCopy<'a> {
         Self { api, disk, state, directory, due, inventory, packs, history }
     }
 
-    /// The outcome of a run that must leave the folder as it is.
+    /// The outcome of a run that must copy no records, and delete no backup of the folder's history.
     pub(super) const fn conflict(&self) -> Option<Outcome> {
         match self.history {
             History::Other => Some(Outcome::OtherHistory),
