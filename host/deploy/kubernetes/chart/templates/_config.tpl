@@ -33,7 +33,7 @@ rolling restart while the group changes. Running supers reload the lists, and ad
 {{- end }}
 {{- if eq .role "super" }}
   {{- $filter := pick ($config.checks | default dict) "allow_networks" "allow_ports" "secret_file" }}
-  {{- $config = pick $config "node" "listen" "cluster" "notify" "rest" "history" }}
+  {{- $config = pick $config "node" "listen" "cluster" "notify" "rest" "history" "backup" }}
   {{- if $filter }}
     {{- $_ := set $config "checks" $filter }}
   {{- end }}
