@@ -541,7 +541,7 @@ fn every_changed_node_setting_is_reported() {
             "cluster.validators" | "checks.allow_networks" | "checks.allow_ports" | "rest.admin_token" => continue,
             "checks.secret_file" => continue,
             "history.max_bytes" | "history.statements_max_bytes" => "2000000000",
-            "history.statements_days" => "30",
+            "history.statements_days" | "backup.max_age_hours" => "30",
             _ => "\"other\"",
         };
 
