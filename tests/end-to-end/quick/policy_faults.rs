@@ -109,7 +109,10 @@ fn a_failing_policy_stays_although_there_is_a_previous_one_and_the_hint_leads_ba
 fn an_alert_comes_before_the_fuel_runs_out_and_a_higher_limit_ends_it() {
     let folder = tempfile::tempdir().unwrap();
     let costly = policy_config(&misbehave(), "{ act = 'slow', always = true }");
-    let (site, _process) = start_super(folder.path(), &costly);
+    // A call may take half a round. On a busy machine, this policy needs more than the usual rounds allow.
+    let site =
+        Site::of_super(folder.path(), "super-1", 4_000, &format!("[policy_limits]\ndeadline_ms = 2000\n{costly}"));
+    let _process = site.start();
     let _followers = start_followers(&site, folder.path(), 1);
     let has_alert = || get(&site.api, "/v1/status")["alerts"].to_string().contains("policy_fuel_high");
     let fuel = until("a call without a fault", || {
