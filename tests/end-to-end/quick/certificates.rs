@@ -15,8 +15,8 @@ use kernel::base::format::format_utc;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 use serde_json::{Value, json};
 
-/// All supers append to one file.
-const CONFIG: &str = "[checks]\nmode = \"enforce\"\nallow_networks = [\"127.0.0.1\"]\n\
+/// All supers append to one file. A check that times out would add a warning, so checks get all the time that a round allows.
+const CONFIG: &str = "[checks]\nmode = \"enforce\"\ntimeout_ms = 500\nallow_networks = [\"127.0.0.1\"]\n\
                       [policy.check]\ncomponent = \"builtin:check-http\"\n\
                       [notify]\nkinds = [\"warning\", \"cleared\"]\ncommand = [\"tee\", \"-a\", \"../heard\"]\n";
 const DAY: Duration = Duration::from_secs(86_400);
