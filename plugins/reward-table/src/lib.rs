@@ -19,6 +19,11 @@ use pingward_sdk::{
 
 use crate::rule::{Condition, Member, Rule};
 
+/// Whether the host refuses a character in a reason, although a label may have it. Many Persian names have U+200C.
+const fn is_invisible(character: char) -> bool {
+    matches!(character, '\u{200b}'..='\u{200d}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
+}
+
 /// The most bytes that the host accepts for the text of a reason.
 const REASON_BYTES: usize = 200;
 /// The highest value that the host accepts for each part of a fee.
@@ -93,6 +98,7 @@ impl Table {
         }
 
         for text in &mut texts {
+            text.retain(|character| !is_invisible(character));
             text.truncate(text.floor_char_boundary(REASON_BYTES));
         }
         texts

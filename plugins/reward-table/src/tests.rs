@@ -108,6 +108,12 @@ fn the_largest_table_fits_the_limits_for_reasons() {
 }
 
 #[test]
+fn a_reason_leaves_out_the_invisible_characters_of_a_label() {
+    let reasons = describe::<Table>(&config("{\"labels\":{\"city\":\"a\u{200c}b\"},\"points\":1}")).unwrap().reasons;
+    assert!(reasons.iter().any(|text| text.contains("ab")) && !reasons.concat().contains('\u{200c}'), "{reasons:?}");
+}
+
+#[test]
 fn a_fee_that_the_host_would_ignore_is_refused() {
     for key in ["record_fee", "record_fee_kib"] {
         let with = |value: &str| describe::<Table>(&format!(r#"{{"{key}":{value}}}"#));
