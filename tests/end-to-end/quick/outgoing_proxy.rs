@@ -66,7 +66,10 @@ fn only_https_uses_the_proxy_unless_no_proxy_names_the_host() {
             (&https, "http_proxy", "", false),
             (&http, "HTTPS_PROXY", "", false),
         ] {
-            let variables = [&others[..], &[(variable, proxy.as_str()), ("NO_PROXY", no_proxy)]].concat();
+            // An empty variable does not hide its other spelling.
+            let [upper, lower] = if command[0] == "status" { ["", no_proxy] } else { [no_proxy, ""] };
+            let variables =
+                [&others[..], &[(variable, proxy.as_str()), ("NO_PROXY", upper), ("no_proxy", lower)]].concat();
             let (has_succeeded, errors) = run_with(&[&command[..], &[url.as_str()]].concat(), &variables);
             assert!(has_succeeded, "{command:?} {url} {variables:?}: {errors}");
 

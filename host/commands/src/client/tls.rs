@@ -44,8 +44,7 @@ impl Tls {
     }
 
     pub(super) fn proxy(&self) -> Option<OsString> {
-        let mut values = ["HTTPS_PROXY", "https_proxy"].into_iter().filter_map(std::env::var_os);
-        values.find(|value| !value.is_empty()).filter(|_| !self.ignores_proxy)
+        first_filled_variable(["HTTPS_PROXY", "https_proxy"]).filter(|_| !self.ignores_proxy)
     }
 
     pub(super) fn configure(&self, mut builder: ClientBuilder) -> Result<ClientBuilder, Failure> {
@@ -53,7 +52,9 @@ impl Tls {
             // The value may contain a password, so the message leaves it out.
             let proxy = Proxy::https(&*url.to_string_lossy())
                 .map_err(|_| Failure::new("HTTPS_PROXY is not a URL", "write it as http://HOST:PORT, or unset it"))?;
-            builder = builder.proxy(proxy.no_proxy(NoProxy::from_env()));
+            let exceptions = first_filled_variable(["NO_PROXY", "no_proxy"]);
+            builder =
+                builder.proxy(proxy.no_proxy(exceptions.and_then(|it| NoProxy::from_string(&it.to_string_lossy()))));
         }
         if self.accepts_any_certificate {
             return Ok(builder.tls_danger_accept_invalid_certs(true));
@@ -94,6 +95,11 @@ fn authorities_failure(error: &AuthoritiesError) -> Failure {
         AuthoritiesError::NoCertificate { file } => (Failure::new(error.to_string(), HINT), file),
     };
     failure.at(file.display().to_string())
+}
+
+/// As for curl, an empty variable does not hide its other spelling.
+fn first_filled_variable(names: [&str; 2]) -> Option<OsString> {
+    names.into_iter().filter_map(std::env::var_os).find(|value| !value.is_empty())
 }
 
 fn client_config(found: CertificateResult) -> Result<ClientConfig, Failure> {
