@@ -51,3 +51,26 @@ fn only_a_token_shows_what_the_health_command_printed() {
         }
     }
 }
+
+#[test]
+fn doctor_shows_unusable_output_before_its_advice_and_no_route_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "[readings]\nnames = [\"temp\", \"pm25\"]\n");
+    let follower = Site::of_follower(folder.path(), "station", &site);
+    let script = r#"echo '{"temp": -.5, "pm25": SECRET}'; printf 'no \033sensor\n' >&2"#;
+    follower.add_config(&format!("health_command = {}\n", serde_json::json!(["sh", "-c", script])));
+    let _station = follower.start();
+    until("the reading", || site.run_ok(&["nodes", "--json"]).contains("-0.5").then_some(()));
+
+    let findings = follower.doctor();
+    let parts = [
+        "not sent: pm25",
+        r#"stdout: {"temp": -.5, "pm25": SECRET}"#,
+        "stderr: no \\u001bsensor",
+        "policies do not get",
+    ];
+    assert!(parts.map(|part| findings.find(part).expect(&findings)).is_sorted(), "{findings}");
+    for text in [follower.run_ok(&["status", "--json"]), site.run_ok(&["explain", "station", "--json"])] {
+        assert!(!text.contains("SECRET") && !text.contains("sensor"), "{text}");
+    }
+}

@@ -4,6 +4,7 @@ mod backup;
 mod data_files;
 mod differences;
 mod files;
+mod health;
 mod history;
 mod network;
 mod service;
@@ -22,6 +23,7 @@ use config::{self, Config, Role};
 use serde::Serialize;
 use serde_json::json;
 
+use self::health::HealthRun;
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::options::output::{Format, OutputOptions};
@@ -67,6 +69,9 @@ struct Finding {
     check: &'static str,
     verdict: Verdict,
     detail: String,
+    /// The lines that a command has printed, if they may show the cause.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    printed: Vec<String>,
     hint: Option<String>,
     /// A file, and the mode that solves the problem.
     #[serde(skip)]
@@ -75,7 +80,7 @@ struct Finding {
 
 impl Finding {
     fn ok(check: &'static str, detail: impl Into<String>) -> Self {
-        Self { check, verdict: Verdict::Ok, detail: detail.into(), hint: None, repair: None }
+        Self { check, verdict: Verdict::Ok, detail: detail.into(), printed: Vec::new(), hint: None, repair: None }
     }
 
     fn warning(check: &'static str, detail: impl Into<String>, hint: impl Into<String>) -> Self {
@@ -93,7 +98,8 @@ impl Finding {
             Verdict::Problem => "PROBLEM",
         };
         let hint = self.hint.as_ref().map(|hint| format!("{:20}hint: {}\n", "", printable(hint)));
-        format!("{verdict:9}{:11}{}\n{}", self.check, printable(&self.detail), hint.unwrap_or_default())
+        let printed: String = self.printed.iter().map(|line| format!("{:20}{line}\n", "")).collect();
+        format!("{verdict:9}{:11}{}\n{printed}{}", self.check, printable(&self.detail), hint.unwrap_or_default())
     }
 }
 
@@ -122,13 +128,10 @@ impl Doctor {
 
         findings.extend(data_files::check(&config));
         findings.extend(system::check(&config).await);
-        if config.role == Role::Follower {
-            findings.extend(service::check_health(&config).await);
-        }
 
-        // A running follower has the same warnings about its health command, and also knows the cluster's readings.
+        let health = if config.role == Role::Follower { HealthRun::of(&config).await } else { None };
         let mut of_network = network::check(&config).await?;
-        of_network.retain(|new| new.check != "health" || findings.iter().all(|known| known.detail != new.detail));
+        findings.extend(health.into_iter().flat_map(|run| run.findings(&mut of_network)));
         findings.extend(of_network);
 
         let count = |verdict| findings.iter().filter(|finding| finding.verdict == verdict).count();

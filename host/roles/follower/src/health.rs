@@ -3,6 +3,7 @@
 //! A task runs the command and publishes the latest [`Health`]. The role only reads that value, so no ping waits for a
 //! command, and the simulation starts no process.
 
+mod object;
 mod output;
 mod runner;
 
@@ -11,7 +12,7 @@ use config::{CommandLine, HealthConfig};
 use kernel::readings::ReadingNames;
 pub use output::Output;
 use prometheus_client::metrics::counter::Counter;
-pub use runner::{HealthFailure, HealthRunner};
+pub use runner::{HealthFailure, HealthRunner, Printed};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -144,7 +144,8 @@ async fn check_running(config: &Config, api: &ApiClient, node: Option<NodeId>) -
     }];
     findings.extend(status.own.as_ref().and_then(assess_member));
     let health = status.own.as_ref().and_then(|own| own.health.as_ref());
-    findings.extend(health.iter().flat_map(|health| &health.warnings).map(String::as_str).map(service::lost_output));
+    findings
+        .extend(health.iter().flat_map(|health| &health.warnings).map(String::as_str).map(super::health::lost_output));
     if let Some(why) = status.kept.as_ref().and_then(|kept| kept.records_incomplete.clone()) {
         let hint = if status.kept.as_ref().is_some_and(|kept| kept.records_budget_bytes == Some(0)) {
             "free disk space; the node earns without records too"

@@ -1,8 +1,7 @@
-//! Checks a follower's service: with its health command, and from a super.
+//! Checks a follower's service from a super.
 
-use api::view::{CheckView, reading_numbers, readings_text};
-use config::{CommandLine, Config, PeerAddress};
-use follower::health::{HealthFailure, HealthRunner, Output};
+use api::view::CheckView;
+use config::{Config, PeerAddress};
 use kernel::checks::CheckMode;
 use kernel::checks::exchange::Transport;
 use kernel::checks::result::{CheckOutcome, HostReason};
@@ -15,43 +14,6 @@ use wire::convert::checks::read_line;
 use wire::pb::CheckServiceAnswer;
 
 use super::{Finding, Verdict};
-
-pub(super) async fn check_health(config: &Config) -> Vec<Finding> {
-    let Some(command) = config.health.command.clone() else { return Vec::new() };
-    match HealthRunner::new(command, config.health.timeout).run().await {
-        Ok(output) => {
-            let mut findings = vec![Finding::ok("health", describe_pass(&output))];
-            findings.extend(output.warnings(None).iter().map(String::as_str).map(lost_output));
-            findings
-        }
-        Err(failure) => {
-            let hint = match failure {
-                HealthFailure::CannotRun(_) => format!("correct follower.health_command: {}", CommandLine::START_HINT),
-                HealthFailure::Ended { .. } => "repair the service; the node answers no pings until then".into(),
-                HealthFailure::TimedOut { .. } => "repair the service, or raise follower.health_timeout_ms".into(),
-            };
-            vec![Finding::problem("health", failure.to_string(), hint)]
-        }
-    }
-}
-
-fn describe_pass(output: &Output) -> String {
-    match output.data {
-        Some(data) => format!("the health command passes, and its data is {data}"),
-        None if output.readings.is_empty() => "the health command passes".into(),
-        None => format!(
-            "the health command passes, with {}; supers keep the readings that readings.names lists",
-            readings_text(&reading_numbers(&output.readings))
-        ),
-    }
-}
-
-/// The finding for a warning about the output of the health command.
-pub(super) fn lost_output(warning: &str) -> Finding {
-    let hint =
-        "policies do not get this output; change follower.health_command, or ask the operator about readings.names";
-    Finding::warning("health", kernel::base::plain::line(warning), hint)
-}
 
 /// Supers send the declared name without resolving it, so a mistyped one can pass every check.
 pub(super) async fn check_name(config: &Config) -> Option<Finding> {
@@ -287,25 +249,6 @@ mod tests {
             config.service = Some(kernel::checks::service::Service { port: 80, name, ..Default::default() });
             let finding = check_name(&config).await;
             assert_eq!(finding.is_some_and(|finding| finding.detail.contains("does not resolve")), is_reported);
-        }
-    }
-
-    #[tokio::test]
-    async fn the_health_command_runs() {
-        let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
-        assert!(check_health(&config).await.is_empty());
-
-        for (words, verdict, text) in [
-            (&["echo", "7"][..], Verdict::Ok, "its data is 7"),
-            (&["echo", r#"{"temp":-3.5}"#], Verdict::Ok, "temp -3.5"),
-            (&["echo", "21.4"], Verdict::Warning, "not a whole number"),
-            (&["false"], Verdict::Problem, "exited with code 1"),
-            (&["echo 7"], Verdict::Problem, "each argument separately"),
-        ] {
-            let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-            config.health.command = CommandLine::new(&words, Path::new(""));
-            let finding = check_health(&config).await.pop().unwrap();
-            assert!(finding.verdict == verdict && finding.text().contains(text), "{finding:?}");
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Reads what a health command has printed: a whole number, or a JSON object with readings.
 
-use std::collections::BTreeMap;
-
 use kernel::base::format::pluralize;
 use kernel::readings::{self, MAX_NAMES, NAME_RULE, ReadingError, ReadingNames, Readings, Reported};
-use serde_json::value::RawValue;
+
+use super::object;
 
 /// The output of a run that has passed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,7 +29,7 @@ enum Skipped {
     OutOfBounds,
     Quoted,
     Nested,
-    /// Such as `"ok"` or `null`. Many services print these, so they matter only if the cluster expects a reading.
+    /// Such as `"ok"`, `null` or `NaN`. Many services print these, so they matter only if the cluster expects a reading.
     NoNumber,
 }
 
@@ -41,14 +40,13 @@ impl Output {
             return Self { data: Some(data), ..Self::default() };
         }
 
-        // The numbers stay text, because a float would round them.
-        let Ok(object) = serde_json::from_str::<BTreeMap<String, &RawValue>>(text) else {
+        let Some(object) = object::fields(text) else {
             return Self { unreadable: likely_intent(text), ..Self::default() };
         };
 
         let mut output = Self::default();
         for (key, value) in object {
-            match parse_reading(&key, value.get()) {
+            match parse_reading(&key, value) {
                 Ok(millionths) => output.readings.set(&key, millionths),
                 Err(why) => output.skipped.push((key, why)),
             }
@@ -125,7 +123,11 @@ fn parse_reading(key: &str, json: &str) -> Result<i64, Skipped> {
 
 /// What a text that is neither a whole number nor an object was probably meant to be; `None` for an ordinary message.
 fn likely_intent(text: &str) -> Option<Unreadable> {
-    if text.lines().map(str::trim).any(|line| line.starts_with('{') || line.ends_with('}')) {
+    // The styles and scripts of a web page have braces too.
+    if text.ends_with('>') {
+        return None;
+    }
+    if text.ends_with('}') || text.lines().any(|line| line.trim_start().starts_with('{')) {
         return Some(Unreadable::Object);
     }
 
@@ -171,6 +173,20 @@ mod tests {
     }
 
     #[test]
+    fn one_odd_value_costs_only_itself() {
+        let readings = |value: &str| Output::parse(&format!(r#"{{"a": 1, "temp": {value}, "b": 2}}"#)).readings;
+        for (value, millionths) in [("-.5", -500_000), (".5", 500_000), ("+21.4", 21_400_000), ("007", 7_000_000)] {
+            assert_eq!(readings(value).get("temp"), millionths, "{value}");
+        }
+
+        let nested = r#"{"x": NaN, "a": 5, "y": [1, "]"]}"#;
+        for value in ["NaN", "-nan", "Infinity", "None", "", "21,4", "21.4 C", "12:30", r#""x\", \"a\": 9""#, nested] {
+            assert_eq!(readings(value), Readings::from_iter([("a", 1_000_000), ("b", 2_000_000)]), "{value}");
+        }
+        assert_eq!(Output::parse("{\"a\": 1,\n}").readings.get("a"), 1_000_000);
+    }
+
+    #[test]
     fn output_that_looks_like_a_reading_and_is_lost_gets_its_reason() {
         for (text, why) in [
             ("21.4", "not a whole number"),
@@ -179,6 +195,9 @@ mod tests {
             ("temp=21.4'C", "not a whole number"),
             ("reading the sensor\n21", "not a whole number"),
             ("{temp: 21.4}", "not one valid JSON object"),
+            (r#"{"temp": 1 "pm25": 7}"#, "not one valid JSON object"),
+            ("{\"temp\":1}\n{\"temp\":2}", "not one valid JSON object"),
+            (r#"{"temp":NaN}"#, "not sent: temp; the value is not a number"),
             ("starting\n{\"temp\":1}", "not one valid JSON object"),
             (r#"{"temp":"21.4"}"#, "not sent: temp; print the number without quotes"),
             (r#"{"temp":1e10}"#, "not sent: temp; a reading must be between"),
@@ -201,6 +220,7 @@ mod tests {
         {
             assert_eq!(Output::parse(text).warnings(Some(&names("temp"))), [""; 0], "{text}");
         }
+        assert_eq!(Output::parse("<style>\nbody { margin: 0 }\n</style>").warnings(None), [""; 0]);
         assert_eq!(Output::parse(r#"{"wind":2}"#).warnings(None), [""; 0], "no super has named its readings yet");
     }
 }

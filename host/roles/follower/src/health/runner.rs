@@ -71,6 +71,13 @@ fn describe_end(status: ExitStatus, last_line: &str) -> String {
     if last_line.is_empty() { end } else { format!("{end}: {last_line}") }
 }
 
+/// The end of what a run has printed. It can contain secrets, so only `doctor` shows it, on the node's machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Printed {
+    pub stdout: String,
+    pub stderr: String,
+}
+
 /// Runs one command, never twice at the same time.
 #[derive(Debug)]
 pub struct HealthRunner {
@@ -91,8 +98,13 @@ impl HealthRunner {
         Self { command, time_limit, killed: None }
     }
 
-    /// Runs the command once, and returns what it printed. No process of its group outlives the run.
+    /// Runs the command once, and returns the meaning of its output. No process of its group outlives the run.
     pub fn run(&mut self) -> BoxFuture<'_, Result<Output, HealthFailure>> {
+        self.run_and_show().map(|(result, _)| result).boxed()
+    }
+
+    /// Like [`Self::run`], with the text that the command printed.
+    pub fn run_and_show(&mut self) -> BoxFuture<'_, (Result<Output, HealthFailure>, Printed)> {
         Box::pin(async move {
             if let Some(killed) = self.killed.take() {
                 let _status = killed.await;
@@ -100,24 +112,25 @@ impl HealthRunner {
 
             let mut stdout = VecDeque::new();
             let mut stderr = VecDeque::new();
-            let status = match self.execute(&mut stdout, &mut stderr).await {
-                Ok(Some(status)) => status,
-                Ok(None) => {
-                    let limit_ms = u64::try_from(self.time_limit.as_millis()).unwrap_or(u64::MAX);
-                    return Err(HealthFailure::TimedOut { limit_ms });
-                }
-                Err(error) => return Err(HealthFailure::CannotRun(format!("{}: {error}", self.command))),
-            };
+            let ended = self.execute(&mut stdout, &mut stderr).await;
 
             let [stdout, stderr] =
-                [&mut stdout, &mut stderr].map(|bytes| String::from_utf8_lossy(bytes.make_contiguous()));
-            if status.success() {
-                return Ok(Output::parse(&stdout));
-            }
-
-            let line = stdout.lines().chain(stderr.lines()).map(str::trim).rfind(|line| !line.is_empty());
-            Err(HealthFailure::Ended { status, last_line: plain::shortened(line.unwrap_or_default(), REASON_BYTES) })
+                [stdout, stderr].map(|bytes| String::from_utf8_lossy(&Vec::from(bytes)).into_owned());
+            let printed = Printed { stdout, stderr };
+            (self.judge(ended, &printed), printed)
         })
+    }
+
+    fn judge(&self, ended: io::Result<Option<ExitStatus>>, printed: &Printed) -> Result<Output, HealthFailure> {
+        let status = ended.map_err(|error| HealthFailure::CannotRun(format!("{}: {error}", self.command)))?;
+        let limit_ms = u64::try_from(self.time_limit.as_millis()).unwrap_or(u64::MAX);
+        let status = status.ok_or(HealthFailure::TimedOut { limit_ms })?;
+        if status.success() {
+            return Ok(Output::parse(&printed.stdout));
+        }
+
+        let line = printed.stdout.lines().chain(printed.stderr.lines()).map(str::trim).rfind(|line| !line.is_empty());
+        Err(HealthFailure::Ended { status, last_line: plain::shortened(line.unwrap_or_default(), REASON_BYTES) })
     }
 
     /// `None` if the time ran out.
