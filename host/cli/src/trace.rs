@@ -188,7 +188,7 @@ impl Content {
 
         let grid = timeline.grid(meaning, options.interval_ms, clock.unit_ms())?;
         let mut notes = doubts.contradictions(meaning, grid, clock)?;
-        notes.extend(values.note());
+        notes.extend(values.notes());
         let value_columns = values.headers();
         let checks = if meaning == Meaning::Checks { Some(timeline.share()) } else { None };
         let (mut trace, rounds) = Rounds::cut(timeline, values, meaning, grid)?;

@@ -13,7 +13,7 @@ use super::header::{
 };
 use super::sheet::{Line, Sheet};
 use super::times::{is_time, is_time_of_day};
-use super::values::is_value_column;
+use super::values::{is_reading_column, is_value_column};
 use super::{TraceOptions, quote, quote_all, status};
 
 const NAMES_HINT: &str = "or name the columns `node,time,status` for checks, `node,up_from,down_at` for periods of \
@@ -228,6 +228,11 @@ impl Layout {
         header.cells.iter().enumerate().filter(|(at, _)| !used.contains(at)).collect()
     }
 
+    /// Whether each row means that its node was up.
+    pub const fn lacks_status(&self) -> bool {
+        matches!(self.shape, Shape::Long { status: None, .. })
+    }
+
     /// Lines above the header are skipped as titles, but sorting a file moves its header among the rows.
     fn reject_rows_above(&self, sheet: &Sheet, header: &Line) -> Result<(), Failure> {
         let Shape::Long { time, status: Some(status) } = &self.shape else { return Ok(()) };
@@ -266,9 +271,10 @@ impl Shape {
         others.retain(|(at, name)| !name.is_empty() && !times.contains(at) && !nodes.contains(at));
 
         if !nodes.is_empty() {
-            // Any further column could be a status under another name.
+            // Any further column could be a status under another name. A file of measurements needs none.
             let status = status.or_else(|| header.find(RARE_STATUS));
-            return if status.is_some() || others.iter().all(|(_, name)| is_value_column(name)) {
+            let has_readings = others.iter().any(|(_, name)| is_reading_column(name));
+            return if status.is_some() || has_readings || others.iter().all(|(_, name)| is_value_column(name)) {
                 Ok(Self::Long { time, status })
             } else {
                 Err(Mismatch::Status)

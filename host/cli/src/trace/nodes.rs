@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use commands::failure::Failure;
 use kernel::base::plain;
-use unicode_width::UnicodeWidthChar as _;
+use kernel::members::labels::visible_text;
 
 use super::quote;
 use super::sorter::{Key, Sorter};
@@ -14,8 +14,6 @@ use super::sorter::{Key, Sorter};
 pub const MAX_NODES: usize = 1_000_000;
 /// Maximum length of a node's name, which may be a URL or a list of labels.
 const NAME_BYTES: usize = 1_000;
-/// Maximum number of names with combining accents that are compared with all others.
-const COMPARED_NAMES: usize = 20;
 
 /// The number of each node, by its name.
 #[derive(Default)]
@@ -23,6 +21,17 @@ pub struct Nodes(BTreeMap<String, u32>);
 
 impl Nodes {
     pub fn number(&mut self, name: &str) -> Result<u32, Failure> {
+        if let Some(number) = self.0.get(name) {
+            return Ok(*number);
+        }
+
+        if plain::check(name, NAME_BYTES).is_err() {
+            let hint = format!("use one line of at most {NAME_BYTES} bytes; is a quote not closed?");
+            return Err(Failure::new(format!("{} is not the name of a node", quote(name)), hint));
+        }
+
+        // Names that look equal are equal, as labels are.
+        let name = &*visible_text(name);
         if let Some(number) = self.0.get(name) {
             return Ok(*number);
         }
@@ -35,10 +44,6 @@ impl Nodes {
                 format!("`{name}` looks like a sum of other rows or columns"),
                 "delete it, or rename the node",
             ));
-        }
-        if plain::check(name, NAME_BYTES).is_err() {
-            let hint = format!("use one line of at most {NAME_BYTES} bytes; is a quote not closed?");
-            return Err(Failure::new(format!("{} is not the name of a node", quote(name)), hint));
         }
         if self.0.len() >= MAX_NODES {
             return Err(too_many());
@@ -62,32 +67,10 @@ pub fn too_many() -> Failure {
     Failure::new(format!("the trace has more than {MAX_NODES} nodes"), hint)
 }
 
-/// Two names that differ only in case, or in how Unicode writes their accents.
+/// Two names that differ only in case.
 pub fn similar_names(names: &[String]) -> Option<(&String, &String)> {
     let mut by_lowercase = BTreeMap::new();
-    let by_case = names.iter().find_map(|name| Some((by_lowercase.insert(name.to_lowercase(), name)?, name)));
-    by_case.or_else(|| {
-        let decomposed = names.iter().filter(|name| name.contains(is_combining)).take(COMPARED_NAMES);
-        let composed = || names.iter().filter(|name| !name.is_ascii() && !name.contains(is_combining));
-        decomposed.filter_map(|name| Some((composed().find(|other| may_be_composed(other, name))?, name))).next()
-    })
-}
-
-fn is_combining(character: char) -> bool {
-    character.width() == Some(0)
-}
-
-/// Whether the names are equal, if each letter with combining accents stands for any one letter beyond ASCII.
-fn may_be_composed(composed: &str, decomposed: &str) -> bool {
-    let mut others = composed.chars();
-    let mut characters = decomposed.chars().peekable();
-    while let Some(character) = characters.next() {
-        let has_accent = std::iter::from_fn(|| characters.next_if(|next| is_combining(*next))).count() > 0;
-        if !others.next().is_some_and(|other| if has_accent { !other.is_ascii() } else { other == character }) {
-            return false;
-        }
-    }
-    others.next().is_none()
+    names.iter().find_map(|name| Some((by_lowercase.insert(name.to_lowercase(), name)?, name)))
 }
 
 /// The values that each node has in a column that is not part of its name, such as `port`.

@@ -22,8 +22,8 @@ use super::{Columns, Content, TraceOptions, quote};
 pub fn read(sheet: Sheet, clock: &mut Clock, options: &TraceOptions) -> Result<Content, Failure> {
     let (first, layout) = Layout::find(&sheet, options)?;
     let location = sheet.location().to_string();
-    let values = ValueReader::new(layout.unused_columns(&first).into_iter())
-        .map_err(|failure| failure.at(format!("{location}:{}", first.number)))?;
+    let values =
+        ValueReader::new(&layout, &first).map_err(|failure| failure.at(format!("{location}:{}", first.number)))?;
     let mut reader = TableReader::new(&layout, &first, values, clock, options);
     sheet.for_each_row(&first, layout.has_header, |row| reader.read_row(row))?;
 

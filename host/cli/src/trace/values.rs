@@ -10,9 +10,11 @@ use commands::spreadsheet::whole_number;
 use kernel::readings::{self, MISSING, ReadingError, ReadingNames};
 use kernel::replay::backtest::ReportedValue;
 
+use super::layout::Layout;
 use super::nodes::MAX_NODES;
-use super::quote;
+use super::sheet::Line;
 use super::sorter::{Key, Sorted, Sorter};
+use super::{quote, quote_all};
 
 const DATA: &str = "data";
 const READING_PREFIX: &str = "reading.";
@@ -76,6 +78,10 @@ pub fn is_value_column(name: &str) -> bool {
     Kind::of_header(name).is_some()
 }
 
+pub fn is_reading_column(name: &str) -> bool {
+    name.starts_with(READING_PREFIX)
+}
+
 /// Collects the cells of these columns.
 #[derive(Default)]
 pub struct ValueReader {
@@ -84,15 +90,22 @@ pub struct ValueReader {
     names: ReadingNames,
     /// The first cell of `data` that is no whole number.
     invalid_data: Option<String>,
+    /// The other columns of a file without a status.
+    ignored: Vec<String>,
+    /// Programs separate cells with semicolons where the comma is the decimal mark.
+    has_decimal_commas: bool,
 }
 
 impl ValueReader {
-    /// `header` has the position and the name of each column that has no other meaning.
-    pub fn new<'a>(header: impl Iterator<Item = (usize, &'a String)>) -> Result<Self, Failure> {
-        let mut this = Self::default();
+    pub fn new(layout: &Layout, header: &Line) -> Result<Self, Failure> {
+        let mut this = Self { has_decimal_commas: header.separator == ';', ..Self::default() };
         let mut names = Vec::new();
         let mut has_data = false;
-        for (position, kind) in header.filter_map(|(position, name)| Some((position, Kind::of_header(name)?))) {
+        for (position, name) in layout.unused_columns(header) {
+            let Some(kind) = Kind::of_header(name) else {
+                this.ignored.extend((layout.lacks_status() && !name.is_empty()).then(|| name.clone()));
+                continue;
+            };
             match &kind {
                 Kind::Reading(name) => names.push(name.clone()),
                 Kind::Data if has_data => continue,
@@ -120,7 +133,7 @@ impl ValueReader {
             let text = cell(*position);
             let bits = match kind {
                 _ if text.is_empty() => 0,
-                Kind::Reading(name) => parse_reading(name, text)?.abs_diff(MISSING),
+                Kind::Reading(name) => parse_reading(name, text, self.has_decimal_commas)?.abs_diff(MISSING),
                 // An export may have an unrelated column of this name, so the cell gets a note instead of an error.
                 Kind::Data => parse_data(text).unwrap_or_else(|| {
                     self.invalid_data.get_or_insert_with(|| quote(text));
@@ -137,15 +150,18 @@ impl ValueReader {
         for (_, kind, samples) in self.columns {
             columns.push((kind, samples.finish()?));
         }
-        Ok(Values { columns, names: self.names, invalid_data: self.invalid_data })
+        Ok(Values { columns, names: self.names, invalid_data: self.invalid_data, ignored: self.ignored })
     }
 }
 
-fn parse_reading(name: &str, text: &str) -> Result<i64, Failure> {
-    match readings::parse(text) {
+fn parse_reading(name: &str, text: &str, has_decimal_commas: bool) -> Result<i64, Failure> {
+    let with_point = (has_decimal_commas && text.contains(',')).then(|| text.replace(',', "."));
+    match readings::parse(with_point.as_deref().unwrap_or(text)) {
         Ok(millionths) => Ok(millionths),
         // In a cluster too, the policy sees such a reading as missing.
         Err(ReadingError::OutOfBounds) => Ok(MISSING),
+        // Such as `NaN`, `n/a` or `error`. A cell with digits is a number in a form that would cost the whole column.
+        Err(ReadingError::NotANumber) if !text.contains(char::is_numeric) => Ok(MISSING),
         Err(error @ ReadingError::NotANumber) => Err(Failure::new(
             format!("the reading `{name}` is {}, which is {error}", quote(text)),
             "write it with a decimal point and without a unit; leave the cell empty if the reading is missing",
@@ -166,6 +182,7 @@ pub struct Values {
     columns: Vec<(Kind, Sorted<Sample>)>,
     pub names: ReadingNames,
     invalid_data: Option<String>,
+    ignored: Vec<String>,
 }
 
 impl Values {
@@ -174,13 +191,21 @@ impl Values {
         self.columns.iter().map(|(kind, _)| kind.header()).collect()
     }
 
-    pub fn note(&self) -> Option<String> {
-        self.invalid_data.as_ref().map(|cell| {
+    pub fn notes(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.invalid_data.as_ref().map(|cell| {
             format!(
                 "the column `{DATA}` has cells such as {cell}, which are no whole numbers of 64 bits and count as 0; \
                  for a reading, name the column `{READING_PREFIX}NAME`"
             )
-        })
+        }));
+        if !self.ignored.is_empty() {
+            notes.push(format!(
+                "each row means that its node was up, and these columns are ignored: {}; if one is a status, name it \
+                 with --status-column",
+                quote_all(self.ignored.iter())
+            ));
+        }
+        notes
     }
 
     pub fn cursor(&self) -> ValueCursor<'_> {

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use minicbor::{Decode, Encode};
 
 pub(crate) use self::items::items;
-pub use self::normal::{normal_items, spelled_items};
+pub use self::normal::{normal_items, spelled_items, visible_text};
 use super::Member;
 use crate::base::plain;
 use crate::operator::operate::Decision;

@@ -72,6 +72,13 @@ fn zero_may_mean_up() {
 fn two_spellings_of_a_name_get_a_note() {
     let note = |one: &str, other: &str| note(&format!("node,up_from_hour,down_at_hour\n{one},0,2\n{other},2,4\n"), "");
     assert!(note("Beta", "beta").starts_with("`Beta` and `beta` count as two nodes"));
-    assert!(note("caf\u{e9}", "cafe\u{301}").contains("two nodes"));
     assert_eq!(note("caf\u{e9}", "caf\u{e8}") + &note("cafe", "cafe\u{301}"), "");
+}
+
+#[test]
+fn names_that_look_equal_are_one_node() {
+    for (plain, other) in [("new york", "new\u{a0}york"), ("caf\u{e9}", "cafe\u{301}")] {
+        let file = read_with(&format!("node,round,status\n{other},1,up\n{plain},2,up\n"), "").unwrap();
+        assert_eq!(file.trace.names, [plain]);
+    }
 }

@@ -82,3 +82,18 @@ fn an_unknown_column_gets_the_names_that_it_could_have() {
     assert_rejected("node,round,temp\na,1,21.4\n", "", "column for the status", "`reading.NAME`");
     assert_rejected("node,round,alive\na,1,up\n", "--status-column alvie", "no column `alvie`", "did you mean `alive`");
 }
+
+#[test]
+fn a_file_of_measurements_may_have_odd_values_and_further_columns() {
+    let rows = ["-.5", "+21.4", "3,5", "NaN", "n/a"]
+        .into_iter()
+        .zip(1..)
+        .map(|(temp, round)| format!("a;DHT22;{round};{temp};87\n"));
+    let file =
+        read_with(&format!("node;sensor_type;round;reading.temp;humidity\n{}", rows.collect::<String>()), "").unwrap();
+
+    assert_eq!(letters(&file), "a:+++++");
+    assert_eq!(values(&file), ["a:temp=-0.5", "a:temp=21.4", "a:temp=3.5", "a:temp=", "a:temp="]);
+    assert!(file.summary.notes[0].contains("ignored: `sensor_type`, `humidity`"), "{:?}", file.summary.notes);
+    assert_rejected("node,round,reading.temp\na,1,\"1,000\"\n", "", "is `1,000`", "decimal point");
+}

@@ -23,7 +23,7 @@ pub fn spelled_items(value: &str) -> BTreeMap<String, String> {
 
 /// The text with composed accents, and one plain space between words. This comes before the split into items, which
 /// looks for words.
-fn visible_text(value: &str) -> String {
+pub fn visible_text(value: &str) -> String {
     let composed: String = value.chars().filter(|c| !INVISIBLE.contains(c)).nfc().collect();
     composed.split_whitespace().collect::<Vec<_>>().join(" ")
 }
