@@ -49,7 +49,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 pub use signed::{SigningContext, account, claim};
-pub(crate) use signed::{claim_payload, unless_private, with_sequence};
+pub(crate) use signed::{claim_payload, unless_private, with_repetition};
 use tls::Tls;
 pub(crate) use token::{Secret, Token};
 use tokio::time::timeout;

@@ -3,7 +3,6 @@
 pub mod completions;
 pub mod config;
 pub mod doctor;
-mod gitignore;
 pub mod health;
 pub mod init;
 pub mod join;

@@ -1,6 +1,7 @@
 //! The address of another node, as people write it.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use kernel::base::text::trim_copied;
 use kernel::{NodeId, ParseIdError};
@@ -14,6 +15,13 @@ pub struct PeerAddress {
     pub host: String,
     /// The port, never 0.
     pub port: u16,
+}
+
+impl PeerAddress {
+    /// Whether the host is `localhost` or a loopback address. `0.0.0.0` is none.
+    pub fn is_loopback(&self) -> bool {
+        self.host.eq_ignore_ascii_case("localhost") || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+    }
 }
 
 impl fmt::Display for PeerAddress {

@@ -60,12 +60,11 @@ impl Config {
             return self.public_url.clone();
         }
 
-        let advertised = parse_address(address).ok()?.host;
-        let is_local = advertised == "localhost" || advertised.parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        let advertised = parse_address(address).ok()?;
         let host = match rest.ip() {
-            ip if ip.is_loopback() && !is_local => return None,
+            ip if ip.is_loopback() && !advertised.is_loopback() => return None,
             // A certificate is more likely to name the advertised host than an IP address.
-            ip if ip.is_unspecified() || ip == self.grpc.ip() => advertised,
+            ip if ip.is_unspecified() || ip == self.grpc.ip() => advertised.host,
             ip => ip.to_string(),
         };
 

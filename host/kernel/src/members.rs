@@ -17,6 +17,7 @@ use crate::operator::maintenance::OperatorWindow;
 use crate::points::receipts::Receipts;
 use crate::round::Presence;
 use crate::settlement::ban::LastBan;
+use crate::settlement::ban::length::BanTerms;
 use crate::{
     Amount, Claimed, Digest, Feature, FeatureLevel, Ip, MemberNumber, NodeId, Points, ProtocolVersion, Rejection,
     RoundId, Standing,
@@ -175,6 +176,9 @@ pub struct Profile {
     /// `None` until it returns from a policy's ban at feature level 14, and after an operator has lifted a standing.
     #[n(26)]
     pub last_ban: Option<LastBan>,
+    /// `None` unless it is banned, and new settings have changed the rounds of that ban.
+    #[n(27)]
+    pub ban_terms: Option<BanTerms>,
 }
 
 /// The last claim of a node. Its answer is stored, so that a retry gets the same one.

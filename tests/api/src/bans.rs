@@ -49,3 +49,23 @@ async fn a_ban_with_a_wrong_list_of_nodes_changes_nothing() {
     }
     assert_eq!(rig.fingerprint(), before);
 }
+
+#[tokio::test]
+async fn a_ban_stays_active_and_keeps_its_end_when_rounds_become_longer() {
+    let mut rig = Rig::new().await.with_followers(3).await;
+    let rounds = rig.group.read(|state| state.meta.settings.rounds_in_days(20));
+    rig.operate("POST", "/v1/bans", &json!({ "node": id(1), "rounds": rounds, "reason": "abuse" })).await.ok();
+    let until_ms = |bans: &Value| bans["bans"][0]["until_ms"].as_u64().unwrap();
+    let before = until_ms(&rig.read("/v1/bans").await);
+
+    let change = kernel::SettingChange { key: "round.interval_ms".into(), value: "300000".into() };
+    rig.decide(kernel::Operation::ChangeSettings(vec![change])).await;
+    rig.settle(&[]).await;
+    let bans = rig.read("/v1/bans").await;
+    assert_eq!(json!([bans["bans"][0]["active"], bans["bans"][0]["over"]]), json!([true, false]));
+    assert!(until_ms(&bans).abs_diff(before) <= 300_000, "{bans}");
+
+    rig.operate("POST", "/v1/bans/lift", &json!({ "nodes": [id(1)], "reason": "back" })).await.ok();
+    let bans = rig.read("/v1/bans").await;
+    assert_eq!((&bans["bans"][0]["active"], until_ms(&bans)), (&json!(false), before));
+}

@@ -2,7 +2,9 @@ use api::events::EventKind;
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
-use rest::bus::{Events, STORED_EVENTS, Start};
+use kernel::operator::names::OperatorRole;
+use kernel::{Digest, Operation};
+use rest::bus::{Audience, Events, STORED_EVENTS, Start};
 use serde_json::Value;
 use test_support::event_source::{EventSource, Message};
 use tower::ServiceExt as _;
@@ -85,7 +87,7 @@ async fn a_client_with_an_unknown_last_event_id_receives_lagged() {
 
 #[test]
 fn a_node_does_not_know_the_ids_of_others_that_started_in_the_same_millisecond() {
-    let subscribe = |start| Events::starting_at(7).subscribe(start, &EventKind::ALL).unwrap();
+    let subscribe = |start| Events::starting_at(7).subscribe(start, &EventKind::ALL, Audience::Visitors).unwrap();
     let position = subscribe(Start::Now).position();
     assert!((0..3).any(|_| subscribe(Start::After(position)).skip_gap().is_some()));
 }
@@ -178,4 +180,37 @@ async fn record_streams_are_limited_and_disconnecting_frees_capacity() {
     while !open().await.status().is_success() {
         tokio::task::yield_now().await;
     }
+}
+
+#[tokio::test]
+async fn only_operators_read_the_changes_of_operators_and_tokens() {
+    let mut rig = Rig::new().await;
+    let auditor = rig.add_operator("auditor", OperatorRole::Auditor, None).await;
+    rig.add_operator("dana", OperatorRole::Admin, None).await;
+    rig.decide(Operation::RevokeOperator("dana".into())).await;
+    let digest = Digest::of(b"a token");
+    rig.decide(Operation::Invite { digest, valid_ms: 60_000, uses: 1, terms: Default::default() }).await;
+    rig.publish();
+
+    for path in
+        ["/v1/changes", "/v1/changes?search=dana", "/v1/changes?topic=access", "/v1/events?after=0&follow=false"]
+    {
+        let for_visitor = rig.get(path).await.text;
+        assert!(!for_visitor.contains("dana") && !for_visitor.contains("join token"), "{path}: {for_visitor}");
+        assert!(
+            rig.with_token(&auditor, "GET", path, &Value::Null).await.text.contains("revoked the admin dana"),
+            "{path}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_stream_of_an_operator_ends_with_the_token_also_where_reads_are_public() {
+    let rig = Rig::new().await;
+    let token = rig.add_operator("dana", OperatorRole::Admin, None).await;
+    let request = Request::get("/v1/events").header("authorization", format!("Bearer {token}"));
+    let response = rig.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+
+    rig.decide(Operation::RevokeOperator("dana".into())).await;
+    assert!(response.into_body().collect().await.is_err());
 }

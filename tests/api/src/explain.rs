@@ -203,3 +203,24 @@ async fn the_inputs_of_policies_are_public_only_if_the_config_says_so() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_absent_node_names_the_one_with_its_name_that_is_up_at_its_address() {
+    let mut rig = Rig::new().await.with_followers(4).await;
+    let old = rig.join_of(1);
+    rig.propose(Command::Join(kernel::Join { name: "follower-2".into(), ..rig.join_of(8) })).await;
+    rig.propose(Command::Join(kernel::Join { name: old.name, ip: old.ip, ..rig.join_of(9) })).await;
+    rig.settle(&[]).await;
+
+    // The advice is the same for a miss and for the ban that follows.
+    for _ in 0..2 {
+        rig.settle(&[1]).await;
+        let explanation = rig.read(&path(1, "")).await;
+        let advice = explanation["advice"][0]["text"].as_str().unwrap();
+        assert!(advice.contains(&key(9).id().to_string()) && advice.contains("node.key"), "{advice}");
+        assert!(!explanation["text"].to_string().contains("Start the node"), "{explanation:#}");
+    }
+
+    rig.settle(&[2]).await;
+    assert!(!rig.read(&path(2, "")).await.to_string().contains(&key(8).id().to_string()), "it has another address");
+}

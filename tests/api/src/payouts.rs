@@ -260,7 +260,7 @@ async fn a_preview_warns_of_likely_mistakes() {
 #[tokio::test]
 async fn returned_rows_are_no_income_and_are_paid_once_by_the_next_payout() {
     let rig = rig().await;
-    close(&rig, json!({ "name": "a", "budget": "100", "decimals": 2 })).await.ok();
+    close(&rig, json!({ "name": "a", "budget": "100", "decimals": 2, "accept_warnings": true })).await.ok();
     let give_back = async |body: Value| rig.operate("POST", "/v1/payouts/a/returns", &body).await;
     let before = rig.fingerprint();
     let shown = give_back(json!({ "address": "DE02 1203", "dry_run": true })).await.ok();
@@ -381,4 +381,30 @@ async fn racing_and_repeated_returns_say_what_each_has_moved() {
     let first = both().await;
     assert_eq!(first.0 + first.1, 50);
     assert_eq!(both().await, first);
+}
+
+#[tokio::test]
+async fn a_budget_is_refused_while_points_wait_for_an_address() {
+    let rig = rig().await;
+    let body = json!({ "name": "a", "budget": "140", "decimals": 2 });
+    assert_eq!(preview(&rig, body.clone()).await["covering_rate"], "2");
+
+    let before = rig.fingerprint();
+    let refused = close(&rig, body.clone()).await;
+    assert_eq!((refused.code().as_str(), &refused.json()["rate"]), ("addresses_missing", &json!("2")));
+    assert_eq!(rig.fingerprint(), before);
+
+    set_address(&rig, 4, 1, "004912345678").await;
+    assert_eq!(preview(&rig, body.clone()).await["covering_rate"], Value::Null);
+    assert_eq!(close(&rig, body).await.status, StatusCode::CREATED);
+
+    let as_exported = rig.operate("POST", "/v1/payouts/a/returns", &json!({ "address": "'004912345678" })).await;
+    assert_eq!(as_exported.ok()["returned"], share(1, 20));
+}
+
+#[tokio::test]
+async fn an_accepted_budget_can_be_repeated_without_the_option() {
+    let rig = rig().await;
+    close(&rig, json!({ "name": "a", "budget": "140", "decimals": 2, "accept_warnings": true })).await.ok();
+    assert_eq!(close(&rig, json!({ "name": "a", "budget": "140", "decimals": 2 })).await.ok()["repeated"], true);
 }

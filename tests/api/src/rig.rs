@@ -422,6 +422,7 @@ pub fn super_part(node: NodeId, group: Group, store: Arc<Store>, order: watch::R
         warnings: watch::channel(Arc::default()).1,
         public_inputs: false,
         public_url: None,
+        advertises_loopback: true,
         alerts: Alerts::new(AlertSources {
             node,
             group: group.clone(),

@@ -122,7 +122,18 @@ fn repeated_claim_is_paid_once() {
     let _claimer = claimer.start();
     wait_for_more_than(&site.api, "claimer", 5);
     for _ in 0..2 {
-        claimer.run_ok(&["claim", "--key", "node.key", "--amount", "3", "--sequence", "1", "--api", &site.api]);
+        claimer.run_ok(&[
+            "claim",
+            "--yes",
+            "--key",
+            "node.key",
+            "--amount",
+            "3",
+            "--sequence",
+            "1",
+            "--api",
+            &site.api,
+        ]);
         assert_eq!(find_member(&site.api, "claimer").unwrap()["wallet"], 3);
     }
 }

@@ -202,3 +202,16 @@ fn errors(output: &Output) -> String {
 fn assert_none(findings: &[String]) {
     assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
 }
+
+#[test]
+fn the_help_of_every_reason_says_who_can_read_it() {
+    let mut silent = Vec::new();
+    for leaf in leaves() {
+        let is_private = leaf.name.starts_with("operators ") || leaf.name.starts_with("token ");
+        let readers = if is_private { "only operators can read" } else { "anybody can read" };
+        let reasons = leaf.command.get_arguments().filter(|argument| argument.get_long() == Some("reason"));
+        let helps = reasons.map(|argument| argument.get_help().unwrap().to_string());
+        silent.extend(helps.filter(|help| !help.contains(readers)).map(|help| format!("{}: {help}", leaf.name)));
+    }
+    assert_eq!(silent, [""; 0]);
+}

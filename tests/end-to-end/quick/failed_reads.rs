@@ -63,7 +63,6 @@ fn commands_warn_about_a_request_that_failed() {
         ("status", "/summary", 0, "cannot read the health of the network"),
         ("nodes", "/uptimes", 0, "cannot read the uptimes"),
         ("nodes home", "/days", 0, "cannot read the node's daily uptime"),
-        ("claim --key ../home/node.key", "GET /v1/nodes/", 2, "no payout will pay for them"),
         ("cluster set guardrails.probation_rounds 7", "/preview", 2, "cannot be checked"),
         ("cluster set guardrails.probation_rounds 7 --yes", "/preview", 0, "were not checked"),
         (&format!("{activate} --yes"), "/warnings", 1, "the policy was not tried"),

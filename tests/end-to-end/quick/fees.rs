@@ -41,7 +41,7 @@ fn earned_points_pay_for_records_and_every_step_names_the_fee() {
     assert!(error.contains("the fee for this record is 7 points") && error.contains(&author), "{error}");
 
     wait_for_more_than(&site.api, "follower", 20);
-    follower.run_ok(&words(&format!("claim --key node.key --amount 20 --to {author} --api {}", site.api)));
+    follower.run_ok(&words(&format!("claim --yes --key node.key --amount 20 --to {author} --api {}", site.api)));
     let receipt = follower.run_ok(&submit);
     assert!(receipt.lines().any(|line| line.starts_with("fee") && line.ends_with(" 7 points")), "{receipt}");
 

@@ -313,7 +313,8 @@ fn a_refused_body_stays_on_the_validator() {
     let receipt = String::from_utf8(run(&site.folder, &words(&submit)).stdout).unwrap();
     fs::write(site.folder.join("receipt.json"), &receipt).unwrap();
     fs::write(site.folder.join("keys.json"), site.run_ok(&["validators", "keys", "--api", &site.api])).unwrap();
-    let (_, refusal) = run_err(&site.folder, &words("verify receipt.json --keys keys.json --file large.txt"));
+    let (_, refusal) =
+        run_err(&site.folder, &words("verify receipt.json --keys keys.json --any-author --file large.txt"));
     assert!(refusal.contains("have refused this file"), "{refusal}");
     let route = format!("/v1/records/{}", serde_json::from_str::<Value>(&receipt).unwrap()["digest"].as_str().unwrap());
     assert!(get(&validator.api, &route)["body"].is_string());
@@ -342,7 +343,7 @@ fn followers_beyond_the_streams_take_turns_and_all_nodes_find_records() {
         fs::write(site.folder.join(name), name).unwrap();
         site.run_ok(&words(&format!("record submit {name} --key author.key --output json --api {}", validator.api)))
     });
-    let valid = verify(&site, &receipts[1], &["--file", "second"]);
+    let valid = verify(&site, &receipts[1], &["--file", "second", "--author", &author]);
     assert!(valid.starts_with("valid: signed by 1 validator, sequence 5\na quorum had seen it by"), "{valid}");
     let [first, second] = receipts.map(|text| serde_json::from_str::<Value>(&text).unwrap());
     let ordered_ms = second["ordered_ms"].as_u64().unwrap();

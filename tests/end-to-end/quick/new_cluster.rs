@@ -1,4 +1,4 @@
-//! A new cluster is closed and hides payout addresses. An older one keeps what it had.
+//! A new cluster is closed and hides payout addresses. An older one hides them too, and stays open with a warning.
 
 use cluster::kit::formats::start_in_cluster_of_four;
 use cluster::kit::{Site, get, run_ok, start_followers, start_super, wait_for_rounds, wait_until_paid};
@@ -66,12 +66,15 @@ fn a_visitor_reads_no_payout_address_and_its_owner_does() {
 }
 
 #[test]
-fn neither_an_upgrade_nor_a_restore_changes_an_older_cluster() {
+fn an_older_cluster_hides_its_addresses_once_and_is_reported_as_open() {
     let folder = tempfile::tempdir().unwrap();
     let site = Site::of_super(folder.path(), "super-1", 500, "");
     let upgraded = start_in_cluster_of_four(&site);
     wait_for_rounds(&site.api, 4);
-    assert_eq!(in_cluster(&site), json!(["open", false]));
+    assert_eq!(in_cluster(&site), json!(["open", true]));
+    assert!(site.doctor().contains("the network is open"));
+    site.run_ok(&["cluster", "set", "payouts.hide_addresses", "false"]);
+    wait_for_rounds(&site.api, 3);
 
     site.run_ok(&["cluster", "backup", "lab.backup", "--no-records"]);
     upgraded.stop();
@@ -83,7 +86,37 @@ fn neither_an_upgrade_nor_a_restore_changes_an_older_cluster() {
 
     // The steps of `releases.md`.
     site.run_ok(&["cluster", "set", "cluster.admission", "local"]);
-    site.run_ok(&["cluster", "set", "payouts.hide_addresses", "true"]);
-    wait_for_rounds(&site.api, 3);
-    assert_eq!(in_cluster(&site), json!(["local", true]));
+    assert!(!site.doctor().contains("the network is open"));
+}
+
+#[test]
+fn a_config_file_keeps_a_cluster_open_and_its_addresses_public() {
+    for is_upgrade in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let site = Site::of_super(folder.path(), "super-1", 500, "[payouts]\nhide_addresses = false\n");
+        site.edit_config("[cluster]\n", "[cluster]\nadmission = \"open\"\n");
+        let _super = if is_upgrade { start_in_cluster_of_four(&site) } else { site.start() };
+        wait_for_rounds(&site.api, 6);
+
+        assert_eq!(in_cluster(&site), json!(["open", false]), "{is_upgrade}");
+        assert!(!site.doctor().contains("the network is open"));
+    }
+}
+
+#[test]
+fn a_super_that_advertises_no_loopback_address_admits_only_invited_followers() {
+    for host in ["0.0.0.0", "super.example"] {
+        let folder = tempfile::tempdir().unwrap();
+        let (site, first) = start_super(folder.path(), "");
+        first.stop();
+        let port = site.grpc.rsplit_once(':').unwrap().1;
+        site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"{host}:{port}\"\n"));
+        site.edit_config(&format!("supers = [\"{}\"]\n", site.grpc), "");
+        let _super = site.start();
+
+        let follower = Site::of_follower(folder.path(), "stranger", &site);
+        follower.start().wait_for_line("the refusal", |line| line.contains("only invited"));
+        assert_eq!(get(&site.api, "/v1/status")["admits_loopback"], false);
+        assert_eq!(json_of(&site, &["token", "create", "follower"])["uses"], 1);
+    }
 }

@@ -140,6 +140,6 @@ fn an_offline_owner_key_claims_for_its_nodes_and_replaces_the_key_of_a_running_o
     let after = find_member(api, "f-1").unwrap();
     assert_eq!((&after["node"], &after["joined_round"]), (&Value::from(new_key), &before["joined_round"]));
     assert!(online("nodes f-1").contains(before["node"].as_str().unwrap()));
-    online("claim --owner-key cold.key --amount all");
+    online("claim --yes --owner-key cold.key --amount all");
     assert!(wallet() > paid);
 }

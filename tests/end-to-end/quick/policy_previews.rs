@@ -78,7 +78,7 @@ fn a_dropped_key_config_or_label_gets_a_note() {
     assert!(text.contains("note: the policy asks for `contry=DE`, but no node has such a label"), "{text}");
 
     std::fs::write(site.folder.join("tiers.csv"), "node,tier\ngold,1.5\n").unwrap();
-    assert!(all_output("nodes set --from tiers.csv --yes").contains("asks for `tier=1`"));
+    assert!(all_output("nodes set --from tiers.csv --labels tier --yes").contains("asks for `tier=1`"));
     assert!(all_output("nodes set gold --remove-label country").contains("asks for `country=NZ`, but"));
     assert!(!all_output("nodes set gold --label tier=2").contains("asks for"), "the value was missing before");
 

@@ -84,9 +84,11 @@ fn a_rejoin_names_the_decisions_that_it_would_drop_and_the_way_to_keep_them() {
     let (follower, earning) = start_followers(&first, folder.path(), 1).remove(0);
     running.pop().unwrap().kill();
     let receiver = net::keys::NodeKey::from_seed(&[7; 32]).id();
-    for line in
-        ["claim --amount 5", &format!("transfer --amount 2 --to {receiver} --yes"), "owner payout-address account-1"]
-    {
+    for line in [
+        "claim --yes --amount 5",
+        &format!("transfer --amount 2 --to {receiver} --yes"),
+        "owner payout-address account-1",
+    ] {
         follower.run_ok(&words(&format!("{line} --config node.toml --api {}", first.api)));
     }
     first.run_ok(&words("payout close january --after none --yes"));

@@ -95,9 +95,9 @@ fn claim_all_and_object_during_a_ban(supers: &[Site; 3], follower: &Site) {
     ask(follower, second, "object --reason unfair --key node.key");
     wait_for_rounds(&second.api, 2);
 
-    ask(follower, first, "claim --amount all --key node.key");
+    ask(follower, first, "claim --yes --amount all --key node.key");
     for site in supers {
-        let error = refusal(follower, site, "claim --amount all --key node.key");
+        let error = refusal(follower, site, "claim --yes --amount all --key node.key");
         assert!(error.contains("[nothing_to_pay]"), "{error}");
         assert_eq!(get(&site.api, "/v1/rewards?keys=f-1")["rewards"][0]["penalties"], 0);
         assert_eq!(node(site, "f-1")["standing"], "banned");
@@ -115,7 +115,7 @@ fn claim_only_with_the_owner_key(supers: &[Site; 3], follower: &Site) {
     // The thief signs offline, so that the supers refuse the request, and not the command.
     let cluster = get(&supers[0].api, "/v1/status")["cluster"].take();
     let offline = format!("--key node.key --cluster {} --sign-only", cluster.as_str().unwrap());
-    let thefts = ["claim --amount all", "owner payout-address account-2", "retire --yes"];
+    let thefts = ["claim --yes --amount all", "owner payout-address account-2", "retire --yes"];
     for (number, theft) in thefts.iter().enumerate() {
         follower.run_ok(&words(&format!("{theft} {offline} theft-{number}.json")));
         for site in supers {

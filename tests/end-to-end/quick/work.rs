@@ -89,6 +89,35 @@ fn a_job_reports_bytes_and_the_pay_follows_them() {
 }
 
 #[test]
+fn a_new_column_becomes_a_label_only_if_it_is_named_or_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _running) = start_super(folder.path(), "");
+    let _follower = Site::of_follower(folder.path(), "a", &site).start();
+    wait_until_paid(&site.api, "a");
+    let labels = || get(&site.api, "/v1/nodes/a")["labels"].to_string();
+    let report = |text: &str, options: &str| {
+        fs::write(site.folder.join("work.csv"), text).unwrap();
+        operate(&site, &format!("nodes set --from work.csv --yes{options}"))
+    };
+
+    let (code, text) = report("node,bytes\na,5\n", "");
+    assert!(code == 1 && text.contains("left out `bytes`") && text.contains("--labels"), "{text}");
+    assert!(report("node,bytes\na,5\n", " --labels byte").1.contains("has no column `byte`"));
+    assert_eq!(report("node,bytes\na,5\n", " --labels Bytes").0, 0);
+
+    let (code, text) = report("node,bytes,phone,E-Mail\na,7,555 0100,a@example.org\n", "");
+    assert!(code == 1 && text.contains("`e_mail`, `phone`"), "{text}");
+    assert_eq!(labels(), r#"{"bytes":"7"}"#);
+
+    operate(
+        &site,
+        r#"policy stage reward builtin:work-share --policy-config {"label":"stake"} --activate --accept-warnings"#,
+    );
+    until("the policy's label", || (report("node,stake\na,9\n", "").0 == 0).then_some(()));
+    assert_eq!(labels(), r#"{"bytes":"7","stake":"9"}"#);
+}
+
+#[test]
 fn a_swap_that_pays_nobody_is_asked_about_cancelled_and_reported() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _running) = start_super(folder.path(), "");

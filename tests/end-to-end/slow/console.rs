@@ -270,6 +270,7 @@ fn proof_is_checked(tab: &mut Tab, api: &str, folder: &Path) {
     tab.fill("[name=digest]", &digest[7..15]);
     tab.press("Enter", "\r");
     tab.see(".notice", "The proof is valid");
+    tab.see(".notice", get(api, &format!("/v1/records/{digest}"))["author"].as_str().unwrap());
 
     // A super outside of the demo has no content.
     tab.wait_for(

@@ -31,6 +31,7 @@ fn test_of(code: AlertCode) -> Option<fn()> {
         StatementUnchecked => validators::a_validator_with_a_broken_disk_checks_again,
         ValidatorsMissing | RecordsFewCopies => validators::a_lost_validator_is_removed_and_its_records_are_imported,
         ValidatorFileGone => validators::the_only_validator_keeps_its_records_without_its_file,
+        ValidatorClockOff => validators::a_wrong_clock_of_a_validator_is_set,
         BackupOld => supers::a_missing_backup_is_made,
         BatchStuck => validators::all_waiting_batches_get_sealed,
         // Their hints name a key of the config, and no command.

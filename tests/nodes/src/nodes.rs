@@ -15,7 +15,7 @@ use local::tasks::infallible;
 use net::addresses::is_own_address;
 use net::keys::NodeKey;
 use net::network_faults::NetworkFaults;
-use rest::bus::{Start, Update};
+use rest::bus::{Audience, Start, Update};
 use serde_json::{Value, json};
 use server::Node;
 use supernode::SuperPart;
@@ -497,7 +497,7 @@ async fn cluster_events_are_published_and_counted() {
     let super_1 = lab.start().await;
     let context = super_1.context();
     let mut cluster_events = group(&super_1).events();
-    let mut events = context.events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
+    let mut events = context.events.subscribe(Start::Now, &[EventKind::Round], Audience::Operators).unwrap();
 
     timeout(HANG, async {
         while !matches!(*cluster_events.recv().await.unwrap(), ClusterEvent::Round(_)) {}

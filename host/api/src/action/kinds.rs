@@ -40,10 +40,12 @@ macro_rules! actions {
 
 actions! {
     // Options.
+    AcceptWarnings Any "--accept-warnings" "field accept_warnings";
     After Any "--after {name}" "field after";
     Again Any "--again" "";
     Api Any "--api {url}" "";
     Config Any "--config {file}" "";
+    Rate Any "--rate {tokens}" "field rate";
     Decimals Any "--decimals {number}" "field decimals";
     DeclarePublic Any "--declare-public" "field declare_public";
     Force Any "--force" "?force=true";
@@ -87,7 +89,7 @@ actions! {
     ListRewards Any "rewards" "GET /v1/rewards";
     ListWindows Any "maintenance {node}" "GET /v1/nodes/{node}/maintenance";
     NewOwnerToken Any "owner token |{key}" "";
-    ReturnPayout Any "payout return {name}" "POST /v1/payouts/{name}/returns";
+    ReturnPayout Any "payout return {name} --all" "POST /v1/payouts/{name}/returns";
     SetOwner Member "owner set |--key {node_key} --owner-key {file}" "POST /v1/owners";
     SetPayoutAddress Member "owner payout-address ADDRESS" "POST /v1/payout-addresses";
     ShowAccount Any "accounts |{key}" "GET /v1/accounts/{key}";

@@ -130,6 +130,9 @@ codes! {
     BadCutOff "bad_cut_off" 409 "a payout cannot have this cut-off",
         "the time has not come, lies before the end of an earlier payout, or history cannot tell what was earned since",
         "choose another time; nothing was done";
+    AddressesMissing "addresses_missing" 409 "a budget would go only to the nodes that have an address",
+        "points wait for an address, and a budget reserves nothing for them: nothing was closed",
+        "use ", Rate, " instead of the budget, or wait for the addresses; ", AcceptWarnings, " closes it anyway";
     AfterMissing "after_missing" 400 "a close must name the last payout in the payer's books",
         "supers that start from an old disk cannot know which payouts they have lost, but the payer can",
         "add ", After, ", or ", After.of(["none"]),
@@ -255,10 +258,12 @@ codes! {
         "use another name, or repeat the earlier request unchanged";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
-        "wait until the node has earned enough, and claim at least that amount";
+        "wait until the node has earned enough, and claim at least that amount. Retry with the same sequence, because a \
+         copy that got no answer may still be paid";
     Insufficient "insufficient" 409 "the wallet's balance is too low",
-        "the cost is above the wallet's balance: nothing was done, and no sequence is used up",
-        "claim earned points into this wallet first, or ask for less; ", ShowAccount.in_full(), " shows the balance";
+        "the cost is above the wallet's balance: this copy of the request was refused, and no sequence is used up",
+        "claim earned points into this wallet first, or ask for less; ", ShowAccount.in_full(), " shows the balance. \
+         Retry with the same sequence, or the same record, because a copy that got no answer may still be paid";
     AskANode "ask_a_node" 403 "supers accept no records",
         "clients send records to followers and validators, which forward them",
         "send a record or an import to a follower or a validator; ", ListValidators, " shows the validators";

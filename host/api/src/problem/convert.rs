@@ -36,6 +36,22 @@ impl From<PermitError> for Problem {
     }
 }
 
+impl Problem {
+    /// Refuses a budget while `points` wait for an address. At `rate`, the same budget pays all points.
+    pub fn addresses_missing(points: i64, rate: &str) -> Self {
+        let waiting = pluralize(&points, "point waits", "points wait");
+        let detail = format!("{waiting} for an address, and the whole budget would go to the other nodes");
+        let hint = hint![
+            "use ",
+            ActionKind::Rate.of([rate]),
+            " instead of the budget: at that rate, it covers all points. ",
+            ActionKind::AcceptWarnings,
+            " divides the budget anyway",
+        ];
+        Self::new(Code::AddressesMissing, detail).hint(hint).with("rate", rate)
+    }
+}
+
 impl From<OtherTerms> for Problem {
     fn from(first: OtherTerms) -> Self {
         let (detail, hint) = match first {

@@ -82,6 +82,7 @@ alert_codes! {
     ValidatorsMissing = "validators_missing", Cluster;
     ValidatorUnreachable = "validator_unreachable", Cluster;
     ValidatorFileGone = "validator_file_gone", Cluster;
+    ValidatorClockOff = "validator_clock_off", Cluster;
     BatchStuck = "batch_stuck", Cluster;
     ValidatorDiskLow = "validator_disk_low", Cluster;
     RecordsFewCopies = "records_few_copies", Cluster;

@@ -16,7 +16,7 @@ use kernel::{NodeId, State};
 use wire::bulletin::Refusal;
 
 pub(super) use self::cure::is_catching_up;
-pub use self::cure::shares_silence;
+pub use self::cure::{namesake_cure, shares_silence};
 use super::cause::Fault;
 use super::{Cause, MemberChecks, NodeObservation, NodeState};
 use crate::action::Action;
@@ -30,6 +30,8 @@ pub struct Evidence<'a> {
     pub refusal: Option<&'a Refusal>,
     /// Its part of the round that banned it, or else of the last settled one. Only history has that.
     pub grounds: Option<&'a Grounds>,
+    /// See [`State::namesake_in_place_of`]. The search can be long, so only an explanation has it.
+    pub namesake: Option<NodeId>,
 }
 
 impl<'a> Evidence<'a> {
@@ -41,7 +43,7 @@ impl<'a> Evidence<'a> {
 
 impl<'a> From<&'a NodeObservation> for Evidence<'a> {
     fn from(observation: &'a NodeObservation) -> Self {
-        Self { checks: observation.checks.as_ref(), refusal: observation.refusal.as_ref(), grounds: None }
+        Self { checks: observation.checks.as_ref(), refusal: observation.refusal.as_ref(), ..Self::default() }
     }
 }
 

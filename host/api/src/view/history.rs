@@ -320,10 +320,10 @@ impl MoveView {
 }
 
 /// Estimates the end of the round `until`. The estimate starts from the time of the change, so that later reads return
-/// the same value unless the interval changes.
+/// the same value. Earlier releases did not store the length of the rounds.
 fn until_ms(moved: &Move, until: RoundId, state: &State) -> u64 {
-    let rounds = until.since(moved.round);
-    moved.now_ms.saturating_add(rounds.saturating_mul(state.meta.settings.interval_ms))
+    let interval_ms = moved.interval_ms.unwrap_or(state.meta.settings.interval_ms);
+    moved.now_ms.saturating_add(until.since(moved.round).saturating_mul(interval_ms))
 }
 
 /// A ban.
@@ -343,11 +343,11 @@ impl BanView {
     /// Converts a ban from history. Whether it still applies is read from the state.
     pub fn of(moved: &Move, cause: Option<Cause>, state: &State) -> Self {
         let member = state.members.get(&state.latest_key(&moved.node));
+        let member = member.filter(|member| member.has_ban_of(moved));
         let ban = member.and_then(|member| member.imposed_ban(state.meta.settled));
-        let ban = ban.filter(|ban| Some(ban.until) == moved.until);
 
         // The cause of the ban stays, but its cure is done.
-        let returned = member.filter(|_| ban.is_some()).and_then(|member| Cause::of_return(member, state));
+        let returned = member.and_then(|member| Cause::of_return(member, state));
         let cause = match (cause, returned) {
             (Some(cause), Some(now)) => {
                 Some(Cause { cure: format!("The node {}. Keep it running.", now.text), ..cause })
@@ -355,7 +355,12 @@ impl BanView {
             (cause, _) => cause,
         };
 
-        let began = MoveView::of(moved, state).caused_by(cause);
+        let mut began = MoveView::of(moved, state).caused_by(cause);
+        // New settings have moved its last round.
+        if let Some(ban) = ban.filter(|ban| Some(ban.until) != moved.until) {
+            began.until_round = Some(ban.until.0);
+            began.until_ms = if ban.is_over { began.until_ms } else { Some(state.round_end_ms(ban.until)) };
+        }
         Self { began, active: ban.is_some(), over: ban.map(|ban| ban.is_over) }
     }
 }

@@ -24,6 +24,9 @@ pub struct Lists {
     /// The keys of the labels that the active policies read.
     #[serde(default)]
     pub policy_label_keys: BTreeSet<String>,
+    /// The keys of the labels that operators have set for any member.
+    #[serde(default)]
+    pub operator_label_keys: BTreeSet<String>,
 }
 
 /// One list.
@@ -67,7 +70,10 @@ impl Lists {
         }
 
         let lists = lists.into_iter().map(|(name, list)| ListView { name: name.into(), ..list }).collect();
-        Self { lists, policy_label_keys: state.active_label_keys() }
+        let labels = state.members.values().filter_map(|member| member.profile.labels.as_ref());
+        let keys: BTreeSet<&str> = labels.flat_map(|labels| labels.iter().map(|(key, _)| key)).collect();
+        let operator_label_keys = keys.into_iter().map(Into::into).collect();
+        Self { lists, policy_label_keys: state.active_label_keys(), operator_label_keys }
     }
 }
 
@@ -212,7 +218,7 @@ pub struct ListChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct SkippedRows {
     /// `other_scheme`, `bad_url`, `bad_id`, `bad_label`, `has_tls_twin`, `repeated_url`, `repeated_id`, `endpoint_taken`,
-    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `banned_server`, `moves_banned`, `expelled`,
+    /// `claimed_elsewhere`, `moves_claimed`, `taken_over`, `id_in_use`, `banned_server`, `moves_banned`, `moves_history`, `expelled`,
     /// `retired` or `key_in_url`. A table of labels has `unknown_node`, `ambiguous_name`, `repeated_node`,
     /// `bad_label` and `no_number`.
     pub reason: Cow<'static, str>,

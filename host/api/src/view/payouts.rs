@@ -64,6 +64,14 @@ pub struct PayoutView {
     pub digest: Typed<Digest>,
     /// The rows whose points went back to their members.
     pub returned: MembersAndPoints,
+    /// The points of its period that got no row, and waited for a later payout.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub points_without_row: i64,
+    /// The part of those points that had no address.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub points_without_address: i64,
     /// Its period and price.
     #[serde(flatten)]
     pub terms: PayoutTerms,
@@ -83,6 +91,8 @@ impl PayoutView {
             points: payout.paid.points.0,
             digest: payout.digest.into(),
             returned: payout.returned_share().into(),
+            points_without_row: payout.points_without_row().0,
+            points_without_address: payout.without_address.points.0,
             terms: PayoutTerms::of(payout),
         }
     }

@@ -192,7 +192,8 @@ pub struct GroupStatus {
     pub service_checks: Option<ChecksStatus>,
     /// Whether a new follower on another machine needs an invitation or an admission: `cluster.admission` is not `open`.
     pub closed: bool,
-    /// Whether a new follower that connects over loopback needs neither: `cluster.admission` is not `invited`.
+    /// Whether a new follower that connects over loopback needs neither. With `cluster.admission = "local"`, that is so
+    /// while this super advertises a loopback address.
     #[serde(default)]
     #[schema(required = true)]
     pub admits_loopback: bool,

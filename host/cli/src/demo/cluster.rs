@@ -389,7 +389,7 @@ impl Cluster {
         if self.is_owned(key.id()) {
             return self.claim_as_owner(key.id(), amount).await;
         }
-        claim(&ApiClient::url(&self.rest_url())?, &key, amount, None, None).await.map(drop)
+        claim(&ApiClient::url(&self.rest_url())?, &key, amount).await.map(drop)
     }
 
     /// Replaces a slot's policy. The returned future may take seconds, because it compiles the policy. It borrows

@@ -210,6 +210,7 @@ mod tests {
             until: until.map(RoundId),
             reason: "4 misses".into(),
             by: MoveCause::Host,
+            interval_ms: None,
         }))
     }
 

@@ -100,35 +100,30 @@ pub fn account(api: &ApiClient, key: NodeId) -> BoxFuture<'_, Result<Option<Acco
     })
 }
 
-/// Claims a node's earned points, signed with its key. The default sequence is the next free one, and at least the
-/// cluster's time in ms.
-pub fn claim<'a>(
-    api: &'a ApiClient,
-    key: &'a NodeKey,
-    amount: Amount,
-    to: Option<NodeId>,
-    sequence: Option<u64>,
-) -> BoxFuture<'a, Result<Value, Failure>> {
+/// Claims a node's earned points into its own wallet, signed with its key. The demo does that without a command line.
+pub fn claim<'a>(api: &'a ApiClient, key: &'a NodeKey, amount: Amount) -> BoxFuture<'a, Result<Value, Failure>> {
     Box::pin(async move {
-        let signing = SigningContext::fetch(api).await?.given(sequence);
-        let sequence = match sequence {
-            Some(sequence) => sequence,
-            None => signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence)),
-        };
+        let signing = SigningContext::fetch(api).await?;
+        let sequence = signing.sequence(account(api, key.id()).await?.and_then(|account| account.next_sequence));
 
-        let payload = |expires_ms| claim_payload(&signing.cluster, sequence, expires_ms, amount, to);
-        let answer = sign_and_submit(api, &signing, &[key.clone().into()], payload).await;
-        answer.map_err(|failure| with_sequence(failure, sequence))
+        let payload = |expires_ms| claim_payload(&signing.cluster, sequence, expires_ms, amount, None);
+        sign_and_submit(api, &signing, &[key.clone().into()], payload).await
     })
 }
 
-/// If a signed request may have been carried out, says how to repeat it safely. With another sequence, it would pay
-/// again.
-pub(crate) fn with_sequence(failure: Failure, sequence: u64) -> Failure {
-    if !is_outcome_unknown(&failure) {
+/// Adds the `command` that repeats a claim or a transfer with its sequence. With another one, it could be paid twice.
+///
+/// That holds after a refusal for too few points too. The client may have sent a copy to a super that did not answer, and
+/// that copy is paid if the points arrive before it expires.
+pub(crate) fn with_repetition(failure: Failure, command: &str) -> Failure {
+    let hint = if is_outcome_unknown(&failure) {
+        format!("repeat it with `{command}`: it is carried out once")
+    } else if let Some(Code::Insufficient | Code::NothingToPay) = failure.known_code() {
+        format!("{}. This command repeats it: `{command}`", failure.hint.as_deref().unwrap_or("add points"))
+    } else {
         return failure;
-    }
-    Failure { hint: Some(format!("repeat it with `--sequence {sequence}`: it is carried out once")), ..failure }
+    };
+    Failure { hint: Some(hint), ..failure }
 }
 
 /// A claim of the signer's own points.

@@ -295,29 +295,22 @@ async fn a_payment_without_an_answer_is_repeated_with_its_sequence() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("wallet.key");
     key.save(&file).unwrap();
+    let file = file.to_str().unwrap();
 
     let status = to_json(&super_status(Some(5))).to_string();
     let account = r#"{"key":"a","next_sequence":8,"next_transfer_sequence":9}"#;
     // The command first asks whether its key should sign the reads.
     let answers = ["{}", status.as_str(), account, "", "", "", ""];
 
-    for (is_claim, answers, sequence) in [(true, &answers[1..], 8), (false, &answers[..], 9)] {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let to = key.id().to_string();
-        let pay = async {
-            if is_claim {
-                claim(&ApiClient::url(&url).unwrap(), &key, Amount::All, None, None).await.map(drop)
-            } else {
-                let line = ["-", "-y", "--key", file.to_str().unwrap(), "--amount", "3", "--to", &to, "--api", &url];
-                <Line as clap::Parser>::parse_from(line).transfer.execute().await
-            }
-        };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let to = key.id().to_string();
+    let line = ["-", "-y", "--key", file, "--amount", "3", "--to", &to, "--api", &url];
+    let pay = <Line as clap::Parser>::parse_from(line).transfer.execute();
 
-        let (_, answer) = tokio::join!(serve(listener, answers), pay);
-        let expected = format!("repeat it with `--sequence {sequence}`: it is carried out once");
-        assert_eq!(answer.unwrap_err().hint, Some(expected));
-    }
+    let (_, answer) = tokio::join!(serve(listener, &answers), pay);
+    let command = format!("pingward transfer --amount 3 --to {to} --sequence 9 --key {file} --api {url} --yes");
+    assert_eq!(answer.unwrap_err().hint, Some(format!("repeat it with `{command}`: it is carried out once")));
 }
 
 /// Answers `/v1/whoami` and requests with a token, as a node with private reads does. Records the requests.

@@ -29,6 +29,11 @@ impl ConfirmOptions {
         !self.yes && stdin().is_terminal()
     }
 
+    /// The option after a space, if it was typed, for a command that an output suggests.
+    pub const fn as_typed(self) -> &'static str {
+        if self.yes { " --yes" } else { "" }
+    }
+
     /// Prints what a question will be about. It stands beside the question, even if standard output is redirected.
     pub fn preview(self, output: OutputOptions, text: &str) -> Result<(), Failure> {
         if !self.is_asking() {

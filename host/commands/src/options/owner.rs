@@ -75,6 +75,11 @@ pub(crate) struct Validity {
     pub node: Option<String>,
 }
 
+/// An option with a file, after a space, as a shell needs it; empty without a file.
+pub(crate) fn file_option(name: &str, file: Option<&Path>) -> String {
+    file.map(|file| format!(" --{name} {}", api::text::shell_word(&file.display().to_string()))).unwrap_or_default()
+}
+
 impl OwnerOptions {
     /// Lets a command take `--node` several times. Such a command uses [`Self::load_all`].
     pub(crate) fn allow_several(node: Arg) -> Arg {
@@ -88,6 +93,14 @@ impl OwnerOptions {
     pub(crate) fn connection(&self) -> ConnectionOptions {
         let source = &self.request.source;
         if self.key.is_none() && self.owner_key.is_none() { source.with_default_config() } else { source.clone() }
+    }
+
+    /// The options that name the key and this node again, each after a space.
+    pub(crate) fn keys_as_typed(&self, node: NodeId) -> String {
+        match &self.owner_key {
+            Some(file) => format!("{} --node {node}", file_option("owner-key", Some(file))),
+            None => file_option("key", self.key.as_deref()),
+        }
     }
 
     /// A super, the key that signs, and the node if the options name one.

@@ -2,13 +2,13 @@
 
 use api::payload::ClaimPayload;
 use api::problem::Code;
-use api::view::{AccountView, NodeDetail, NodeView, Paid, Payouts};
+use api::view::{AccountView, NodeView, Paid};
 use clap::Args;
 use kernel::{Amount, NodeId};
 use serde_json::{Value, json};
 
 use crate::block_on;
-use crate::client::{ApiClient, SigningContext, account, claim_payload, decode, with_sequence};
+use crate::client::{ApiClient, SigningContext, account, claim_payload, decode, with_repetition};
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::owner::{OwnerOptions, RequestOptions, check_signer, node_key, only_node};
@@ -17,8 +17,8 @@ use crate::text::{Columns, field, pairs, pluralize, short};
 
 /// Move earned points to a wallet
 ///
-/// No payout covers a wallet. If the operator pays for points, do not claim them: set an address with
-/// `pingward owner payout-address`. In a network that makes payouts, this command asks first.
+/// Claimed points are not paid out, so this command asks first. If the operator pays for points, or will, do not claim
+/// them: set an address with `pingward owner payout-address`.
 ///
 /// The claim is signed with the node's key, or with its owner key if it has one. With --owner-key and neither a node nor
 /// an amount, it claims the points of all nodes of that owner.
@@ -27,7 +27,7 @@ use crate::text::{Columns, field, pairs, pluralize, short};
 /// to the API moves nothing and costs a penalty: 10 % of the excess, at least 1 point, unless the reward policy sets
 /// another tariff. `all` is always valid.
 ///
-/// Each sequence number counts once. If an answer was lost, repeat the claim with the same --sequence.
+/// Each sequence number counts once. After a lost answer or a refusal, repeat the claim with the same --sequence.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward claim --config node.toml
@@ -81,12 +81,21 @@ impl Claim {
         };
 
         // `sign` asks about a request that goes to a file.
-        if !options.sign.is_sign_only() && expects_payout(&api, node, &nodes).await {
+        if !options.sign.is_sign_only() {
             self.confirm.ask("Claim these points? They go to a wallet, and no payout will pay for them.")?;
         }
 
         let signing = options.sign.context(&api).await?.given(options.sequence);
-        let claims = Claims { options, api, signing, signers: [signer], amount: self.amount, to };
+        let claims = Claims {
+            owner: &self.owner,
+            options,
+            confirm: self.confirm,
+            api,
+            signing,
+            signers: [signer],
+            amount: self.amount,
+            to,
+        };
         match node {
             Some(node) => claims.for_node(node).await,
             None => claims.for_all(&nodes).await,
@@ -94,25 +103,11 @@ impl Claim {
     }
 }
 
-/// Whether the node, or one of `nodes`, has a payout address, or the network makes payouts. In doubt, the owner is asked.
-async fn expects_payout(api: &ApiClient, node: Option<NodeId>, nodes: &[NodeView]) -> bool {
-    let detail = match node {
-        Some(node) => match api.read::<NodeDetail>(&format!("/v1/nodes/{node}")).await {
-            Ok(detail) => Some(detail),
-            Err(_) => return true,
-        },
-        None => None,
-    };
-    nodes.iter().chain(detail.as_ref().map(|detail| &detail.node)).any(|node| node.payout_address.is_some())
-        || !api
-            .read::<Payouts>("/v1/payouts?limit=1")
-            .await
-            .is_ok_and(|list| !list.makes_payouts && list.payouts.is_empty())
-}
-
 /// What the claims of one command have in common.
 struct Claims<'a> {
+    owner: &'a OwnerOptions,
     options: &'a RequestOptions,
+    confirm: ConfirmOptions,
     api: ApiClient,
     signing: SigningContext,
     signers: [Signer; 1],
@@ -147,7 +142,18 @@ impl Claims<'_> {
         let sequence = self.check(node).await?;
         let payload = |expires_ms| self.payload(node, sequence, expires_ms);
         let answer = sign_and_submit(&self.api, &self.signing, &self.signers, payload).await;
-        answer.map_err(|failure| with_sequence(failure, sequence))
+        answer.map_err(|failure| with_repetition(failure, &self.command(node, sequence)))
+    }
+
+    /// The command that makes the same claim again.
+    fn command(&self, node: NodeId, sequence: u64) -> String {
+        let amount = match self.amount {
+            Amount::All => "all".into(),
+            Amount::Exactly(points) => points.to_string(),
+        };
+        let to = self.to.map(|to| format!(" --to {to}")).unwrap_or_default();
+        let options = [self.owner.keys_as_typed(node), self.options.source.as_typed(), self.confirm.as_typed().into()];
+        format!("pingward claim --amount {amount}{to} --sequence {sequence}{}", options.concat())
     }
 
     async fn write(&self, nodes: &[NodeId]) -> Result<(), Failure> {
@@ -226,7 +232,10 @@ fn check_earned(account: Option<&AccountView>, points: u64, sequence: Option<u64
                 "only {} earned, and claiming {points} would cost a penalty: nothing was claimed",
                 pluralize(&earned, "point", "points")
             ),
-            "claim all earned points with `--amount all`",
+            match sequence {
+                Some(_) => "claim all earned points with `--amount all`, and keep the --sequence",
+                None => "claim all earned points with `--amount all`",
+            },
         )),
         Some(_) | None => Ok(()),
     }

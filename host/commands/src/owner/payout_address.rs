@@ -18,7 +18,8 @@ use crate::text::{field, note};
 /// has one, otherwise the node's key. With --owner-key and no node, all nodes of that owner get the address.
 ///
 /// The checksum of an Ethereum address is tested. Any other address is text for the operator.
-/// Only you and the operators see the address, unless the network has turned `payouts.hide_addresses` off.
+/// Only you, the operators and the network's validators get the address, unless the network has turned
+/// `payouts.hide_addresses` off.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward owner payout-address ADDRESS --config node.toml

@@ -7,16 +7,16 @@ use api::view::TransferDone;
 use clap::Args;
 
 use crate::block_on;
-use crate::client::{account, with_sequence};
+use crate::client::{account, with_repetition};
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
-use crate::options::owner::RequestOptions;
+use crate::options::owner::{RequestOptions, file_option};
 use crate::text::{field, pairs, pluralize};
 
 /// Move points from one wallet to another
 ///
 /// The transfer is signed with the paying wallet's key. The first transfer to a new wallet costs a fee, by default 1
-/// point. If an answer was lost, repeat the transfer with the same --sequence: it is carried out once.
+/// point. After a lost answer or a refusal, repeat the transfer with the same --sequence: it is carried out once.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward transfer --config node.toml --amount 50 --to follower-2
@@ -64,7 +64,11 @@ impl Transfer {
             TransferPayload { cluster, sequence, expires_ms, to, amount: self.amount }
         };
         let answer = sign.send(&api, &signing, &[signer], source.output, payload).await;
-        match answer.map_err(|failure| with_sequence(failure, sequence))? {
+
+        let options = [file_option("key", self.key.as_deref()), source.as_typed(), self.confirm.as_typed().into()];
+        let command =
+            format!("pingward transfer --amount {} --to {to} --sequence {sequence}{}", self.amount, options.concat());
+        match answer.map_err(|failure| with_repetition(failure, &command))? {
             Some(answer) => source.output.show(&answer, transfer_text),
             None => Ok(()),
         }

@@ -175,7 +175,7 @@ pub struct Retry {
     /// Retry every batch that is not sealed
     #[arg(long, conflicts_with = "batch")]
     all: bool,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
@@ -202,7 +202,7 @@ impl Retry {
 #[command(after_help = "Example:
   pingward record accept-loss --reason 'all disks failed, and there is no export'")]
 pub struct AcceptLoss {
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     reason: String,
     #[command(flatten)]

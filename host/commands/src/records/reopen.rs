@@ -32,7 +32,7 @@ pub struct ReopenSet {
     /// Also move the end for all sets of that incarnation to this time, such as 2027-01-31T22:00Z
     #[arg(long, value_name = "TIME", value_parser = time_ms)]
     until: Option<u64>,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]

@@ -150,7 +150,7 @@ pub struct WithdrawSets {
     /// Trust these sets again, within their tenures
     #[arg(long)]
     undo: bool,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     reason: String,
     #[command(flatten)]

@@ -186,7 +186,7 @@ pub struct AddValidator {
     /// The validator's display name; without it, a validator that only moves keeps its name
     #[arg(long, value_name = "NAME", default_value = "")]
     name: String,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     #[command(flatten)]
@@ -226,7 +226,7 @@ pub struct RemoveValidator {
     /// Remove it even if it has the last copy of sealed records
     #[arg(long)]
     force: bool,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
     #[command(flatten)]

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use api::directory::{Directory, SetError, Signers};
 use api::view::{RecordView, to_json};
+use authors::AuthorOptions;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
@@ -24,6 +25,7 @@ use crate::failure::Failure;
 use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
 
+mod authors;
 mod numbers;
 #[cfg(test)]
 mod protocol_tests;
@@ -42,8 +44,11 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 ///
 /// FILE is the output of `record get`, `record submit`, `record list`, `record watch` or `statement get` with --output
 /// json. With --keys, the result is "valid" only if a quorum of the validators signed. It also says by when they had seen
-/// the record. Without --keys, the signers cannot be identified: the result is "consistent, signers unknown", with exit
+/// the record, and who its author is. Without --keys, the signers cannot be identified: the result is "consistent, signers unknown", with exit
 /// code 1.
+///
+/// By default, validators sign for anybody, so only the author tells your publisher's record from a stranger's. --file
+/// therefore needs --author or --any-author.
 ///
 /// The file may have any size. For several records, the result names their sequence numbers and the gaps between them.
 /// A gap is no failure. A damaged line is one, and so are two different records with one number.
@@ -53,7 +58,7 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 #[command(after_help = "Examples:
   pingward validators keys > keys.new && mv keys.new keys.json
   pingward verify record.json --keys keys.json
-  pingward verify receipt.json --file reading.json --keys keys.json
+  pingward verify receipt.json --file reading.json --author KEY --keys keys.json
   pingward statement verify statement.json --keys keys.json")]
 pub struct Verify {
     /// One or more records or statements, as JSON; `-` reads standard input
@@ -65,6 +70,8 @@ pub struct Verify {
     /// Check that the validators have signed this file, and not refused it; a receipt of `record submit` needs it
     #[arg(long = "file", value_name = "FILE|-")]
     body: Option<PathBuf>,
+    #[command(flatten)]
+    author: AuthorOptions,
     #[command(flatten)]
     output: crate::options::output::OutputOptions,
 }
@@ -82,6 +89,10 @@ impl Verify {
     }
 
     fn check_records(&self, first: Value, mut file: SavedFile, keys: Option<&Directory>) -> Result<(), Failure> {
+        if self.body.is_some() {
+            self.author.require_choice()?;
+        }
+
         let body = self
             .body
             .as_deref()
@@ -92,19 +103,17 @@ impl Verify {
         let mut verifier = RecordVerifier { keys, body, last: None };
         let mut summary = keys.map(Summary::new);
         let mut numbers = RecordNumbers::default();
-        let mut digests = Spool::new(",\n");
-        let mut times = Spool::new(",\n");
+        let mut lists = JsonLists::new();
 
         let mut next = Some(first);
         while let Some(value) = next {
-            match (verifier.verify_entry(value), &mut summary) {
+            let verified = verifier.verify_entry(value);
+            let verified =
+                verified.and_then(|(saved, facts)| self.author.check(&saved.record).map(|()| (saved, facts)));
+            match (verified, &mut summary) {
                 (Ok((saved, facts)), Some(summary)) => {
-                    let RecordView { digest, sequence, .. } = &saved.record;
                     if is_json {
-                        digests.push(&format!("    \"{digest}\""))?;
-                    }
-                    if is_json && !summary.has(facts.genesis, *sequence) {
-                        times.push(&format!("    \"{digest}\": {}", to_json(&facts.seen_by_ms)))?;
+                        lists.add(&saved.record, facts, summary.has(facts.genesis, saved.record.sequence))?;
                     }
                     numbers.add(facts.genesis, &saved.record)?;
                     summary.add(saved, facts);
@@ -131,13 +140,14 @@ impl Verify {
         }
 
         let summary = summary.ok_or_else(unknown_signers)?;
-        if is_json { print_json(&summary, digests, times) } else { print(&summary.text()) }
+        if is_json { lists.print(&summary) } else { print(&summary.text()) }
     }
 
     fn check_statements(&self, first: Value, mut file: SavedFile, keys: Option<&Directory>) -> Result<(), Failure> {
         if self.body.is_some() {
             return Err(Failure::usage("a statement has no body", "leave out --file"));
         }
+        self.author.reject_for_statement()?;
 
         let is_json = self.output.output == Format::Json;
         let mut texts = Spool::new(if is_json { ",\n" } else { "\n" });
@@ -173,18 +183,44 @@ impl Verify {
     }
 }
 
-/// Prints the object in parts, because two of its fields grow with the file.
-fn print_json(summary: &Summary, digests: Spool, times: Spool) -> Result<(), Failure> {
-    print("{\n")?;
-    for (name, value) in summary.fields() {
-        print(&format!("  \"{name}\": {},\n", indented(&value, "  ")))?;
+/// The fields of the JSON result that grow with the file.
+struct JsonLists {
+    digests: Spool,
+    authors: Spool,
+    times: Spool,
+}
+
+impl JsonLists {
+    fn new() -> Self {
+        Self { digests: Spool::new(",\n"), authors: Spool::new(",\n"), times: Spool::new(",\n") }
     }
 
-    print("  \"records\": [\n")?;
-    digests.write_to(print)?;
-    print("\n  ],\n  \"seen_by_ms\": {\n")?;
-    times.write_to(print)?;
-    print(&format!("\n  }},\n  \"valid\": {}\n}}\n", summary.count))
+    fn add(&mut self, record: &RecordView, facts: ProvenFacts, is_repeated: bool) -> Result<(), Failure> {
+        let digest = &record.digest;
+        self.digests.push(&format!("    \"{digest}\""))?;
+        if is_repeated {
+            return Ok(());
+        }
+
+        self.authors.push(&format!("    \"{digest}\": {}", to_json(&authors::proven_author(record))))?;
+        self.times.push(&format!("    \"{digest}\": {}", to_json(&facts.seen_by_ms)))
+    }
+
+    /// Prints the result in parts.
+    fn print(self, summary: &Summary) -> Result<(), Failure> {
+        print("{\n")?;
+        for (name, value) in summary.fields() {
+            print(&format!("  \"{name}\": {},\n", indented(&value, "  ")))?;
+        }
+
+        print("  \"records\": [\n")?;
+        self.digests.write_to(print)?;
+        print("\n  ],\n  \"authors\": {\n")?;
+        self.authors.write_to(print)?;
+        print("\n  },\n  \"seen_by_ms\": {\n")?;
+        self.times.write_to(print)?;
+        print(&format!("\n  }},\n  \"valid\": {}\n}}\n", summary.count))
+    }
 }
 
 /// Lists the bad entries of a file, with the hint for the first one.

@@ -12,7 +12,7 @@ use local::files::write_new;
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 
-use super::{gitignore, machine, obstacles};
+use super::{machine, obstacles};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
@@ -21,6 +21,7 @@ use crate::options::output::OutputOptions;
 use crate::options::values::{assignment, name, role, server_name, service_path};
 use crate::program::Program;
 use crate::text::{note, pairs};
+use server::gitignore;
 
 const DEFAULT_CLUSTER: &str = "lab";
 

@@ -22,7 +22,7 @@ use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 
 use super::init::{NewNode, NodeOptions, folder_name, print_files};
-use super::{gitignore, machine, run};
+use super::{machine, run};
 use crate::block_on;
 use crate::client::printable;
 use crate::failure::Failure;
@@ -33,6 +33,7 @@ use crate::options::output::OutputOptions;
 use crate::program::Program;
 use crate::records::budget;
 use crate::text::note;
+use server::gitignore;
 
 pub(super) const TOKEN_VARIABLE: &str = "PINGWARD_JOIN_TOKEN";
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";

@@ -41,7 +41,7 @@ pub struct Submit {
     /// The files; their requests are sent in this order
     #[arg(required = true, value_name = "FILE|-")]
     files: Vec<PathBuf>,
-    /// For a list of approvers: the reason, stored in the change log
+    /// For a list of approvers: the reason, stored in the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]
@@ -174,7 +174,14 @@ pub(super) fn read_requests(files: &[PathBuf]) -> Result<Vec<Request>, Failure> 
 fn with_file_hint(failure: Failure) -> Failure {
     let hint = match failure.known_code() {
         _ if is_outcome_unknown(&failure) => "submit the same file again: it is carried out once",
-        Some(Code::Expired) => "prepare and sign the request again, and submit it within the time of --valid-for",
+        Some(Code::Insufficient | Code::NothingToPay) => {
+            "once the points are there, submit the same file again. A new request needs the same --sequence, because a \
+             copy that got no answer may still be paid"
+        }
+        Some(Code::Expired) => {
+            "prepare and sign the request again, with the same --sequence if it has one, and submit it within the time of \
+             --valid-for"
+        }
         Some(Code::ExpiresTooLate) => {
             "the clock of the machine that prepared it is ahead: submit it later, or prepare it with a shorter --valid-for"
         }

@@ -171,7 +171,7 @@ def start_cluster(lab):
     lab.operate("validators", "add", lab.peer("validator-1"), "--name", "validator-1")
     lab.operate("record", "submit", FOLDER / "prometheus.yml", node="follower-1")
     lab.operate("cluster", "backup", lab.folder / "lab.backup")
-    claim = ["claim", "--key", lab.folder / "follower-1/node.key", "--amount", "all"]
+    claim = ["claim", "--yes", "--key", lab.folder / "follower-1/node.key", "--amount", "all"]
     lab.until(lambda: lab.run(*claim, "--api", f"http://{lab.address('super-1')}"))
     stage = ["policy", "stage", "ban", BAN_POLICY, "--policy-config", "{}", "--wait"]
     stage += ["--config", lab.folder / "super-1/node.toml"]

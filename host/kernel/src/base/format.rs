@@ -34,9 +34,9 @@ pub fn exact_duration(ms: u128) -> String {
 
 /// The number with its last digits as a fraction, without trailing zeros.
 pub fn decimal(number: u128, digits: u32) -> String {
-    let scale = 10_u128.pow(digits);
-    let width = digits as usize;
-    format!("{}.{:0width$}", number / scale, number % scale).trim_end_matches('0').trim_end_matches('.').into()
+    let text = format!("{number:0width$}", width = digits as usize + 1);
+    let (whole, fraction) = text.split_at(text.len() - digits as usize);
+    format!("{whole}.{fraction}").trim_end_matches('0').trim_end_matches('.').into()
 }
 
 /// A count with its noun: `1 batch`, `2 batches`.

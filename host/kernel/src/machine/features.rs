@@ -119,6 +119,7 @@ impl State {
 
             let change = ChangeLogEntry::new(ChangeSubject::FeatureLevel, from.to_string(), level.to_string());
             effects.add_change(ChangeLogEntry { now_ms, ..change });
+            self.hide_addresses_once(from, now_ms, effects);
         }
         Ok(Reply::Done)
     }
@@ -127,8 +128,9 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::transcripts::world::World;
-    use crate::{Command, Meta, RaiseLevel, Settings};
+    use crate::operator::config_file::FileReading;
+    use crate::transcripts::world::{SimulatedRound, World, node};
+    use crate::{Command, Meta, Operation, RaiseLevel, SettingChange, Settings};
 
     #[test]
     fn level_0_has_the_bytes_of_rows_without_levels() {
@@ -138,6 +140,32 @@ mod tests {
         assert_eq!((&zero[..2], &one[..2]), (&[0x98, 28][..], &[0x98, 29][..]), "lists of 28 and 29 fields");
         assert_eq!(decode::<Meta>(&zero).unwrap(), meta);
         assert_eq!(decode::<Meta>(&one).unwrap().level, FeatureLevel::ONE);
+    }
+
+    #[test]
+    fn an_upgrade_hides_payout_addresses_once_unless_a_file_shows_them() {
+        let key = "payouts.hide_addresses";
+        for (in_file, is_hidden) in [(None, true), (Some("true"), true), (Some("false"), false)] {
+            let mut world = World::at_level(FeatureLevel(15), Settings::default(), &[]);
+            let configured = Vec::from_iter(in_file.map(|value| (key.into(), value.into())));
+            world
+                .operate("", Operation::ReadFile(Box::new(FileReading::new(node("super"), &configured))))
+                .reply
+                .unwrap();
+            let show = Operation::ChangeSettings(vec![SettingChange { key: key.into(), value: "false".into() }]);
+            world.operate("", show.clone()).reply.unwrap();
+            world.settle(&SimulatedRound::default());
+
+            world.raise_level(FeatureLevel::NEWEST);
+            assert_eq!(world.state.hides_payout_addresses(), is_hidden, "{in_file:?}");
+
+            world.operate("", show).reply.unwrap();
+            world.raise_level(FeatureLevel::NEWEST);
+            assert!(!world.state.hides_payout_addresses());
+        }
+
+        let new = World::create(Settings::default(), &[]);
+        assert!(!new.state.hides_payout_addresses(), "a new cluster has the settings of its config");
     }
 
     #[test]

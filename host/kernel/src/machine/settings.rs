@@ -235,7 +235,7 @@ settings! {
     54 maintenance_minutes: "guardrails.maintenance_minutes", OwnerRequests, number, 0, 10_080, 480, "maintenance that an owner may declare for a member in any 30 days, minutes; 0 = none";
     55 checks_mode: "checks.mode", Checks, check_mode, 0, 2, 0, "what checks of the members' services do: `observe` shows their results, and with `enforce` a member is up only if it passes";
     56 checks_timeout_ms: "checks.timeout_ms", Checks, number as Timeout, 50, 1_800_000, 0, "time a service has to answer a check, ms; 0 = a quarter of the interval, at most 10,000; at most half the interval";
-    57 admission: "cluster.admission", Admission, admission as Privacy, 0, 2, 2, "who may become a member: any key (`open`), only one that an operator has invited or admitted (`invited`), or also a follower that connects over loopback (`local`)";
+    57 admission: "cluster.admission", Admission, admission as Privacy, 0, 2, 2, "who may become a member: any key (`open`), only one that an operator has invited or admitted (`invited`), or also a follower that connects over loopback to a super that advertises a loopback address (`local`)";
     58 payout_addresses: "payouts.addresses", PayoutAddressSettings, address_form, 0, 1, 0, "the form of payout addresses: `any` text, or only `ethereum`; a member with an address of another form is not paid until it has a new one";
     59 hide_payout_addresses: "payouts.hide_addresses", PayoutAddressSettings, switch as Privacy, 0, 1, 1, "show a payout address only to operators, and to the key of its node or owner";
 }

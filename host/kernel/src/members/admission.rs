@@ -25,7 +25,7 @@ use crate::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AdmissionMode {
     Open,
-    /// Like `Invited`, except that a follower on loopback needs no invitation.
+    /// Like `Invited`, except that a follower on loopback needs no invitation at a super that advertises loopback.
     Local,
     Invited,
 }
@@ -42,9 +42,17 @@ impl AdmissionMode {
         }
     }
 
+    /// Whether a follower that connects over loopback needs no invitation.
+    ///
+    /// A super that advertises another address expects other machines. A tunnel or a proxy may lead them to its loopback
+    /// address.
+    pub fn admits_loopback(self, advertises_loopback: bool) -> bool {
+        self == Self::Open || self == Self::Local && advertises_loopback
+    }
+
     /// Whether a follower that connects from this address needs no invitation.
-    fn admits(self, ip: &Ip) -> bool {
-        self == Self::Open || self == Self::Local && is_loopback(ip)
+    fn admits(self, ip: &Ip, advertises_loopback: bool) -> bool {
+        self == Self::Open || is_loopback(ip) && self.admits_loopback(advertises_loopback)
     }
 }
 
@@ -221,11 +229,13 @@ impl State {
     }
 
     /// The terms under which a key may join from `ip`; `None` if it is a member, or needs no invitation and has none.
-    /// `invitation` is the SHA-256 of the secret that the key has shown.
+    /// `invitation` is the SHA-256 of the secret that the key has shown. `advertises_loopback` is about the super that
+    /// the key has reached.
     pub fn check_admission(
         &self,
         key: &NodeId,
         ip: &Ip,
+        advertises_loopback: bool,
         invitation: Option<Digest>,
         now_ms: u64,
     ) -> Result<Option<&Terms>, AdmissionError> {
@@ -239,7 +249,7 @@ impl State {
             // The node has chosen its invitation, so an admission of its key cannot give it another owner.
             (Some(Ok(terms)), _) | (_, Some(KeyStatus::Admitted(terms))) => Ok(Some(terms)),
             (Some(Err(error)), _) => Err(error),
-            (None, _) if self.admission_mode().admits(ip) => Ok(None),
+            (None, _) if self.admission_mode().admits(ip, advertises_loopback) => Ok(None),
             (None, _) => Err(AdmissionError::NotInvited),
         }
     }

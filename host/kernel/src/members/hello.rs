@@ -16,6 +16,8 @@ pub struct Hello {
     pub port_taken: bool,
     /// Set if the super is shedding load: retry after this time, ms.
     pub busy_ms: Option<u64>,
+    /// Whether the super advertises a loopback address.
+    pub advertises_loopback: bool,
 }
 
 /// Why a hello is rejected.

@@ -10,6 +10,7 @@ use super::list::locator::Locator;
 use super::{Member, Profile};
 use crate::base::shared::Shared;
 use crate::checks::service::Host;
+use crate::round::Presence;
 use crate::{Effects, NodeId, RowWrite, State};
 
 const LOWEST: NodeId = NodeId([0; 32]);
@@ -104,6 +105,20 @@ impl State {
     /// The members with this display name, in order of key. The empty name has none.
     pub fn named(&self, name: &str) -> impl Iterator<Item = &NodeId> + use<'_> {
         self.member_index.names.with(name.into())
+    }
+
+    /// Another follower with the name and the IP address of an absent one, which was up in the last round. A node that has
+    /// lost its key joins again like that.
+    pub fn namesake_in_place_of(&self, absent: &Member) -> Option<NodeId> {
+        if absent.is_listed() || absent.hot.presence == Presence::Up && absent.hot.queue_state.is_queued() {
+            return None;
+        }
+        let mut namesakes = self.rows_of(self.named(&absent.profile.name));
+        let found = namesakes.find(|(_, other)| {
+            let is_up = other.hot.queue_state.is_queued() && other.hot.presence == Presence::Up;
+            is_up && !other.is_listed() && other.profile.ip == absent.profile.ip
+        });
+        found.map(|(node, _)| *node)
     }
 
     /// The listed members that a host or URL names.

@@ -34,7 +34,7 @@ impl State {
         if self.is_retired(&join.node) {
             return Err(HelloRejection::Retired);
         }
-        self.terms_for(join).map_err(HelloRejection::NotAdmitted)?;
+        self.terms_at_super(join, hello.advertises_loopback).map_err(HelloRejection::NotAdmitted)?;
         if !meta.settings.accept_versions.accepts(join.version) {
             return Err(HelloRejection::Outdated { accept: meta.settings.accept_versions.to_string() });
         }
@@ -99,12 +99,18 @@ impl State {
         self.meta.settled_ms.saturating_add(rounds.saturating_mul(self.meta.settings.interval_ms))
     }
 
+    /// The terms of a join in the log. Only its super knows the address that it advertises, and has checked that before.
     fn terms_for(&self, join: &Join) -> Result<Option<&Terms>, AdmissionError> {
+        self.terms_at_super(join, true)
+    }
+
+    fn terms_at_super(&self, join: &Join, advertises_loopback: bool) -> Result<Option<&Terms>, AdmissionError> {
         // This key joins as the member whose key it replaces.
         if self.is_next_key(&join.node) {
             return Ok(None);
         }
-        self.check_admission(&join.node, &join.ip, join.invitation, self.meta.stamp_ms.max(join.now_ms))
+        let now_ms = self.meta.stamp_ms.max(join.now_ms);
+        self.check_admission(&join.node, &join.ip, advertises_loopback, join.invitation, now_ms)
     }
 
     fn check_join(&self, join: &Join) -> Result<(), Rejection> {
@@ -319,6 +325,7 @@ impl State {
             restriction_changed_ms: None,
             operator_windows: None,
             last_ban: None,
+            ban_terms: None,
         };
         self.members.insert(join.node, Member::new(profile));
     }

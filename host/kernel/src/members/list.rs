@@ -19,6 +19,7 @@ use crate::{ChangeSubject, ClusterEvent, Effects, Ip, NodeId, Rejection, Reply, 
 
 pub mod apply;
 mod banned_servers;
+mod histories;
 pub mod locator;
 pub mod rows;
 pub mod sync;

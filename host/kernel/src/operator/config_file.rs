@@ -282,6 +282,15 @@ impl State {
         self.file_history(&FileKey::Setting(name.into())).is_some_and(KeyHistory::is_named)
     }
 
+    /// Whether the config file of any super gives a setting this value, in canonical form.
+    pub(crate) fn is_value_in_a_file(&self, name: &str, text: &str) -> bool {
+        match self.file_history(&FileKey::Setting(name.into())) {
+            Some(history) => history.is_written(&FileValue::Setting(text.into())),
+            // Before feature level 8, the state stored the values of only one file.
+            None => self.meta.file_settings.iter().any(|(key, value)| key == name && value == text),
+        }
+    }
+
     fn file_history(&self, key: &FileKey) -> Option<&KeyHistory> {
         self.meta.config_files.as_ref()?.keys.get(key)
     }

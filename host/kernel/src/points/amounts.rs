@@ -14,6 +14,8 @@ use crate::points::payout::PayoutRow;
 pub const MAX_DECIMALS: u8 = 30;
 /// A point can be worth less than a unit, so a rate may have this many more decimals than its currency.
 const RATE_DECIMALS: usize = 18;
+/// The significant digits of a rate that is suggested in place of a budget.
+const SUGGESTED_DIGITS: u32 = 6;
 
 /// Why a text is no amount, or an amount cannot be computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -141,6 +143,21 @@ impl Price {
         self.decimals.parse(&self.value).ok().filter(|_| self.basis == Basis::Budget)
     }
 
+    /// The rate at which `total` points cost this budget, rounded down; `None` if this price is a rate.
+    pub fn covering_rate(&self, total: u64) -> Option<String> {
+        let (budget, total) = (self.budget()?, u128::from(total.max(1)));
+        let (mut rate, mut rest) = (budget / total, budget % total);
+
+        let mut extra = 0;
+        while rate < 10_u128.pow(SUGGESTED_DIGITS - 1) && extra < RATE_DECIMALS {
+            (rate, rest) = (rate * 10 + rest * 10 / total, rest * 10 % total);
+            extra += 1;
+        }
+        let digits = rate.checked_ilog10().map_or(0, |power| power + 1);
+        rate -= rate % 10_u128.pow(digits.saturating_sub(SUGGESTED_DIGITS));
+        Some(decimal(rate, u32::from(self.decimals.0) + extra as u32))
+    }
+
     /// The fewest points whose amount is not 0 in a payout of `total` points; `None` if [`Price::check`] refuses the price.
     pub(crate) fn points_of_one_unit(&self, total: u64) -> Option<i64> {
         let (units, points) = self.fraction(total).ok().filter(|(units, _)| *units > 0)?;
@@ -262,6 +279,23 @@ mod tests {
 
     fn price(basis: Basis, text: &str, decimals: u8) -> Price {
         Price::new(basis, text, Decimals::new(decimals)).unwrap()
+    }
+
+    #[test]
+    fn the_covering_rate_spends_almost_all_of_the_budget_and_never_more() {
+        for (budget, decimals, total, expected) in [
+            ("900", 2, 450, "2"),
+            ("900", 2, 7, "128.571"),
+            ("1", 0, 3_000_000, "0.000000333333"),
+            ("5000", 18, 1_234_567, "0.00405"),
+            ("0.000000000000000000000000000001", 30, 3, "0.000000000000000000000000000000333333"),
+        ] {
+            let budget = price(Basis::Budget, budget, decimals);
+            let rate = budget.covering_rate(total).unwrap();
+            assert_eq!(rate, expected);
+            assert!(price(Basis::Rate, &rate, decimals).amount(total, total).unwrap() <= budget.budget().unwrap());
+        }
+        assert_eq!(price(Basis::Rate, "1", 2).covering_rate(5), None);
     }
 
     fn rows(rows: &[(&str, i64)]) -> Vec<PayoutRow> {

@@ -60,6 +60,7 @@ pub(crate) fn profile(number: u32) -> Profile {
         restriction_changed_ms: None,
         operator_windows: None,
         last_ban: None,
+        ban_terms: None,
     }
 }
 

@@ -3,7 +3,7 @@
 //! 1. **Begin.** The ban policy asks for a ban, and [`standings`](crate::settlement::standings) applies it within the
 //!    guardrails. Or an operator bans the member.
 //! 2. **While it lasts**, the member is out of the queue, and every hello is rejected: [`Member::ban`].
-//! 3. **Change.** New settings shorten bans that are longer than they allow. An operator can lift a ban.
+//! 3. **Change.** New settings can move its last round: [`length`]. An operator can lift a ban.
 //! 4. **End.** No timer ends a ban. After its last round the member may join again, and then it is on probation:
 //!    [`State::end_ban`]. The settlement calls that for a [listed member](crate::members::list), which sends no hello.
 //!
@@ -13,6 +13,8 @@
 //! Two more modules depend on how a ban ends. [`queue`](crate::members::queue) forgets members some time after their
 //! ban: [`Member::rounds_absent`]. [`shadow`](crate::replay::shadow) lets members join again that are banned only in
 //! the simulated state.
+
+pub mod length;
 
 use std::collections::BTreeSet;
 
@@ -47,7 +49,7 @@ pub struct Ban<'a> {
 /// forgive after some time. A count of bans could not start again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct LastBan {
-    /// Its rounds, multiplied by the length of a round at its end.
+    /// Its planned length, ms. A late return does not lengthen it.
     #[n(0)]
     pub length_ms: u64,
     /// When the member returned, ms since 1970. Time in which it stayed away is no good conduct.
@@ -142,11 +144,6 @@ impl Settings {
     pub(crate) fn ban_rounds(&self, requested: u64) -> u64 {
         requested.clamp(1, self.longest_ban_rounds())
     }
-
-    /// The round to which longer bans and suspensions are cut, if the settlement of `settled` activates these settings.
-    pub(crate) fn latest_ban_end(&self, settled: RoundId) -> RoundId {
-        settled.plus(self.longest_ban_rounds())
-    }
 }
 
 impl State {
@@ -160,8 +157,7 @@ impl State {
         }
 
         if stores_last_bans && let Some(policy) = member.profile.decided_by {
-            let rounds = member.hot.until.since(member.hot.excluded_at).max(1);
-            let length_ms = rounds.saturating_mul(self.meta.settings.interval_ms);
+            let length_ms = member.ban_terms(self.meta.settings.interval_ms).length_ms;
             let origin = BanOrigin { policy, round: member.hot.excluded_at };
             let origin = if self.meta.level.has(Feature::SafeDefaults) { Some(origin) } else { None };
             member.profile.last_ban = Some(LastBan { length_ms, end_ms: now_ms, origin });
@@ -172,6 +168,7 @@ impl State {
         member.hot.serves_ban = false;
         member.hot.probation_left = u32::try_from(self.meta.settings.probation_rounds).unwrap_or(u32::MAX);
         member.hot.until = RoundId(0);
+        member.profile.ban_terms = None;
         member.profile.reason = "the ban is over".into();
         member.note_restriction_change(self.meta.level, now_ms);
         if starts_afresh {
@@ -192,6 +189,7 @@ impl State {
             until: None,
             reason: member.profile.reason.clone(),
             by: MoveCause::Host,
+            interval_ms: None,
         });
 
         // Misses from before the ban must not cause another ban.
@@ -213,16 +211,6 @@ impl State {
         if let Some(member) = self.members.get_mut(&node).filter(|member| member.profile.last_ban.is_some()) {
             member.profile.last_ban = None;
             effects.store_profile(node, member);
-        }
-    }
-
-    /// Shortens bans and suspensions to the longest ban that new settings allow. Bans are counted in rounds, so a ban
-    /// that began with rounds of half a second would last for centuries once a round takes an hour.
-    pub(crate) fn shorten_bans(&mut self, effects: &mut Effects) {
-        let latest = self.meta.settings.latest_ban_end(self.meta.settled);
-        for member in self.members.values_mut().filter(|member| member.hot.until > latest) {
-            member.hot.until = latest;
-            effects.store_hot(member.profile.number);
         }
     }
 
@@ -446,6 +434,7 @@ impl State {
 
         if !is_same {
             member.hot.serves_ban = false;
+            member.profile.ban_terms = None;
             member.override_contested();
             member.profile.reason = if to.is_excluded() { decision.reason.to_string() } else { String::new() };
             member.profile.decided_by = None;
@@ -465,6 +454,7 @@ impl State {
                 until: if until > RoundId(0) { Some(until) } else { None },
                 reason: decision.reason.to_string(),
                 by: MoveCause::Operator(decision.by),
+                interval_ms: self.meta.interval_of_move(until),
             });
         }
     }

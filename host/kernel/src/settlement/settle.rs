@@ -306,6 +306,7 @@ impl State {
                 self.forget_checks(effects);
             }
             self.begin_shortening(&settings, next);
+            self.keep_ban_lengths(self.meta.settled, settings.interval_ms, effects);
             self.meta.settings = settings;
             self.note_raised_limits(effects);
         }

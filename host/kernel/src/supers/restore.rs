@@ -413,8 +413,14 @@ mod tests {
         let mut world = with_members(Settings::default(), &["A"]);
         let first = world.state.meta.cluster.clone();
         let join = world.join("A");
-        let mut hello =
-            Hello { source_port: join.port, join, cluster: first.to_string(), port_taken: false, busy_ms: None };
+        let mut hello = Hello {
+            source_port: join.port,
+            join,
+            cluster: first.to_string(),
+            port_taken: false,
+            busy_ms: None,
+            advertises_loopback: true,
+        };
         let ancestors = |world: &World, hello: &Hello| match world.state.check_hello(hello) {
             Err(HelloRejection::WrongCluster { ancestors, .. }) => ancestors,
             other => panic!("{other:?}"),

@@ -36,6 +36,12 @@ pub enum OwnClock {
 }
 
 impl OwnClock {
+    /// Compares another machine's clock with the cluster's time, both in ms since 1970.
+    pub fn compare(clock_ms: u64, cluster_ms: u64) -> Self {
+        let off_ms = i64::try_from(clock_ms).unwrap_or(i64::MAX).saturating_sub_unsigned(cluster_ms);
+        if is_off(off_ms) { Self::Off(off_ms) } else { Self::Right }
+    }
+
     /// The deviation of a clock that is known to be off, ms.
     pub const fn off_ms(self) -> Option<i64> {
         if let Self::Off(off_ms) = self { Some(off_ms) } else { None }

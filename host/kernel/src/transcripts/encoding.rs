@@ -103,6 +103,7 @@ fn the_encoding_of_rows_does_not_change() {
         until: Some(RoundId(5)),
         reason: "why".into(),
         by: MoveCause::Operator(AuthMethod::Console),
+        interval_ms: None,
     };
 
     let line = LedgerLine {

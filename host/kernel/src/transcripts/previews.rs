@@ -120,7 +120,14 @@ fn compare_dry_run(state: &State, command: &Command, outcome: &Outcome) -> Optio
     if let Command::Join(join) = command {
         let cluster = state.meta.cluster.to_string();
         let source_port = join.port;
-        let hello = Hello { cluster, join: join.clone(), source_port, port_taken: false, busy_ms: None };
+        let hello = Hello {
+            cluster,
+            join: join.clone(),
+            source_port,
+            port_taken: false,
+            busy_ms: None,
+            advertises_loopback: true,
+        };
         assert_eq!(state.check_hello(&hello).is_err(), refusal.is_some(), "{join:?}");
         return Some("hello");
     }

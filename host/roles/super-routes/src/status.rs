@@ -84,7 +84,7 @@ pub async fn status(app: &App, common: Status) -> Result<Response, Problem> {
                     pool: pool.of(state).len(),
                 }),
                 closed: state.is_closed(),
-                admits_loopback: state.admission_mode() != kernel::members::admission::AdmissionMode::Invited,
+                admits_loopback: state.admission_mode().admits_loopback(own_part.advertises_loopback),
                 forgeries: state.open_forgeries().map(|forgery| ForgeryView::of(forgery, state)).collect(),
                 refusals: refused.view(state),
                 history: health.history.as_ref().map(HistoryReach::from),

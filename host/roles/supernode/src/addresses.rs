@@ -55,6 +55,11 @@ impl SuperAddresses {
         Self { address: own.unwrap_or_else(|| grpc.to_string()), others, is_first }
     }
 
+    /// Whether this super advertises a loopback address.
+    pub(crate) fn is_loopback(&self) -> bool {
+        config::parse_address(&self.address).is_ok_and(|address| address.is_loopback())
+    }
+
     /// Whether this super, which is empty, may create a cluster. One that lost its disk must not create a second one.
     /// With `cluster.auto_join`, this waits for the other supers. See `protocol.md#identity`.
     pub(crate) async fn may_create_cluster(&self, config: &Config, key: &NodeKey) -> bool {

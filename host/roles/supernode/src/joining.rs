@@ -76,6 +76,7 @@ pub struct SetupService {
     store: Arc<Store>,
     incident_reads: Arc<Semaphore>,
     public_url: Option<String>,
+    advertises_loopback: bool,
 }
 
 /// Creates the service.
@@ -90,6 +91,7 @@ pub fn server(part: &SuperPart, connector: SuperConnector, trials: Trials) -> Se
         store: Arc::clone(&part.store),
         incident_reads: Arc::new(Semaphore::new(INCIDENT_READS)),
         public_url: part.public_url.clone(),
+        advertises_loopback: part.advertises_loopback,
     })
     .max_decoding_message_size(REQUEST_BYTES)
 }
@@ -146,7 +148,8 @@ impl SetupService {
         let invitation = (!secret.is_empty()).then(|| Digest::of(secret));
         let check = || {
             let now_ms = self.group.now_ms();
-            self.group.read(|state| state.check_admission(&node, &ip, invitation, now_ms).err())
+            self.group
+                .read(|state| state.check_admission(&node, &ip, self.advertises_loopback, invitation, now_ms).err())
         };
 
         let error = check()?;

@@ -23,7 +23,7 @@ use notify::{Notification, Sink};
 use open_alerts::{Change, OpenAlert, OpenAlerts};
 use raft::Group;
 use rest::Context;
-use rest::bus::{Event, Start, Update};
+use rest::bus::{Audience, Event, Start, Update};
 use tokio::time::MissedTickBehavior;
 
 use crate::SuperPart;
@@ -39,7 +39,7 @@ const MEMBERS_FILE: &str = "notified-members.json";
 
 /// Starts to report for a super, until its events end. The open alerts are stored in `file`.
 pub fn start(context: &Context, part: &SuperPart, file: Option<PathBuf>, sink: Sink, tasks: &Tasks) {
-    let Some(mut events) = context.events.subscribe(Start::Now, EVENT_KINDS) else { return };
+    let Some(mut events) = context.events.subscribe(Start::Now, EVENT_KINDS, Audience::Operators) else { return };
 
     let node = context.node;
     let leadership = part.group.leadership();

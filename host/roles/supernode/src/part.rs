@@ -49,6 +49,8 @@ pub struct SuperPart {
     pub public_inputs: bool,
     /// The URL that this super announces to the owners of nodes.
     pub public_url: Option<String>,
+    /// Whether the address that this super gives to other nodes is a loopback address.
+    pub advertises_loopback: bool,
     /// The validators that are attached here.
     pub hub: Hub,
     /// Fetches sealed records from the validators, for backups.

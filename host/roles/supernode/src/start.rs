@@ -96,6 +96,7 @@ async fn start_super(base: Base, options: SuperOptions, create_api: CreateApi) -
         mailbox: inbox.followers,
         super_messages: inbox.supers,
         public_url: part.public_url.clone(),
+        advertises_loopback: part.advertises_loopback,
         tasks: base.tasks.clone(),
     }));
     let startup = Startup { part, replica, grpc, rest: base.rest_address, waits_for_operator };
@@ -161,6 +162,7 @@ fn create_part(
         warnings: senders.warnings.subscribe(),
         public_inputs: config.public_inputs,
         public_url: config.announced_url(base.rest_address, &replica.addresses.address),
+        advertises_loopback: replica.addresses.is_loopback(),
         hub,
         relay: Relay::new(base.key.clone(), base.options.network_faults.clone()),
         audit_reports,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kernel::ClusterId;
 use kernel::records::copies::Holdings;
+use net::cluster_time::system_time_ms;
 use net::directory_cache::earlier_directories;
 use records::stores::RecordStores;
 use tokio::sync::{mpsc, watch};
@@ -18,6 +19,8 @@ use crate::self_checks::LatestReach;
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two looks at the disk's free space.
 const DISK_INTERVAL: Duration = Duration::from_secs(2);
+/// Time between two reports of the clock.
+const CLOCK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The reports on one stream.
 pub(crate) struct Reports {
@@ -38,7 +41,8 @@ impl Reports {
     pub(crate) async fn run(self) {
         let disk = report_disk(self.stores.clone(), self.out.clone());
         let self_checks = report_self_checks(self.stores.clone(), self.reach.clone(), self.out.clone());
-        tokio::join!(disk, self_checks, self.report_records());
+        let clock = report_clock(self.out.clone());
+        tokio::join!(disk, self_checks, clock, self.report_records());
     }
 
     async fn report_records(mut self) {
@@ -90,6 +94,15 @@ async fn report_disk(stores: RecordStores, out: mpsc::Sender<pb::FromValidator>)
             reported = is_low;
         }
         sleep(DISK_INTERVAL).await;
+    }
+}
+
+/// Reports the clock whose time this validator signs, so that the super can compare it with the cluster's time.
+async fn report_clock(out: mpsc::Sender<pb::FromValidator>) {
+    // The clock is read only when the queue has room, so that a wait does not look like a slow clock.
+    while let Ok(place) = out.reserve().await {
+        place.send(write_validator_message(&FromValidator::Clock(system_time_ms())));
+        sleep(CLOCK_INTERVAL).await;
     }
 }
 

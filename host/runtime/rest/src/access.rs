@@ -239,8 +239,7 @@ impl<S: AsRef<App> + Sync> FromRequestParts<S> for OnlyAbout {
     }
 }
 
-/// [`App::shows_addresses`] as an extractor. A token that this node does not know counts as none, for the same reason as
-/// with [`OnlyAbout`].
+/// [`App::shows_addresses`] as an extractor. It asks for the [`KnownOperator`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Addresses {
     Shown,
@@ -250,9 +249,21 @@ pub enum Addresses {
 impl<S: AsRef<App> + Sync> FromRequestParts<S> for Addresses {
     type Rejection = Infallible;
     async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Infallible> {
-        let app: &App = app.as_ref();
-        let role = OperatorAuth::of(app, parts).await.ok().flatten().map(|operator| operator.role());
-        Ok(if app.shows_addresses(Caller { role, key_token: None }) { Self::Shown } else { Self::Hidden })
+        let Ok(KnownOperator(operator)) = KnownOperator::from_request_parts(parts, app).await;
+        let role = operator.map(|operator| operator.role());
+        Ok(if app.as_ref().shows_addresses(Caller { role, key_token: None }) { Self::Shown } else { Self::Hidden })
+    }
+}
+
+/// The operator who sent a request, if any. A token that this node does not know counts as none, for the same reason as
+/// with [`OnlyAbout`].
+#[derive(Clone, Debug)]
+pub struct KnownOperator(pub Option<OperatorAuth>);
+
+impl<S: AsRef<App> + Sync> FromRequestParts<S> for KnownOperator {
+    type Rejection = Infallible;
+    async fn from_request_parts(parts: &mut Parts, app: &S) -> Result<Self, Infallible> {
+        Ok(Self(OperatorAuth::of(app.as_ref(), parts).await.ok().flatten()))
     }
 }
 

@@ -51,6 +51,13 @@ impl FromStr for EventId {
     }
 }
 
+/// Who may read an event, or as whom a subscription reads. A later variant may read more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Audience {
+    Visitors,
+    Operators,
+}
+
 /// An event of the stream.
 #[derive(Debug)]
 pub struct Event {
@@ -59,6 +66,7 @@ pub struct Event {
     pub kind: EventKind,
     /// When it happened, ms since 1970.
     pub time_ms: u64,
+    audience: Audience,
     data: LazyLock<String, WriteJson>,
 }
 
@@ -128,15 +136,15 @@ impl Events {
     /// Stores an event and notifies all readers. `data` must be an object with the field `time_ms`.
     pub fn publish(&self, kind: EventKind, time_ms: u64, data: impl Serialize) {
         let json = to_json_text(&data);
-        self.publish_lazily(kind, time_ms, Box::new(|| json));
+        self.publish_lazily(kind, Audience::Visitors, time_ms, Box::new(|| json));
     }
 
     /// Like [`Self::publish`], but the first reader writes the JSON. Most events of a busy super have no reader.
-    fn publish_lazily(&self, kind: EventKind, time_ms: u64, write: WriteJson) {
+    fn publish_lazily(&self, kind: EventKind, audience: Audience, time_ms: u64, write: WriteJson) {
         let mut inner = self.lock();
         inner.number += 1;
         let id = EventId { run: self.run, number: inner.number };
-        let event = Arc::new(Event { id, kind, time_ms, data: LazyLock::new(write) });
+        let event = Arc::new(Event { id, kind, time_ms, audience, data: LazyLock::new(write) });
 
         if inner.stored.len() == STORED_EVENTS
             && let Some(oldest) = inner.stored.pop_front()

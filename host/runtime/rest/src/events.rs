@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use crate::App;
-use crate::bus::STORED_EVENTS;
-use crate::bus::{EventId, Gap, Start, Subscription, Update};
+use crate::access::{KnownOperator, guard};
+use crate::bus::{Audience, EventId, Gap, STORED_EVENTS, Start, Subscription, Update};
 use crate::paging::START;
 use api::events::{EventKind, LaggedEvent};
 use api::kinds::LAGGED;
@@ -53,12 +53,13 @@ pub struct EventsQuery {
 /// The stream begins with its position: an `id` without data, which browsers remember. Each event has an `id` too. A
 /// node keeps its latest 4,096 events, and only in memory. A client that reconnects with the last id receives those that
 /// it missed. After a restart, at another node, or if one is no longer stored, it receives an event `lagged` and must
-/// reload its data.
+/// reload its data. Only operators get the changes of operators and of join tokens.
 #[utoipa::path(get, path = "/v1/events", tag = "read", params(EventsQuery),
     responses((status = 200, description = "Events with JSON data; EventData describes the data by the name of the event",
         content_type = "text/event-stream", body = String)))]
 pub async fn events(
     State(app): State<App>,
+    KnownOperator(operator): KnownOperator,
     headers: HeaderMap,
     QueryParams(query): QueryParams<EventsQuery>,
 ) -> Result<Response, Problem> {
@@ -82,7 +83,9 @@ pub async fn events(
     let follow = query.follow.unwrap_or(true);
     let take_share = || Requester::current().take(&app.capacity.event_streams, 1);
     let share = follow.then(|| take_share().ok_or_else(|| Problem::of(Code::TooManyStreams))).transpose()?;
-    let subscription = app.context().events.subscribe(start, &kinds).ok_or_else(|| Problem::of(Code::Stopping))?;
+    let audience = if operator.is_some() { Audience::Operators } else { Audience::Visitors };
+    let subscription =
+        app.context().events.subscribe(start, &kinds, audience).ok_or_else(|| Problem::of(Code::Stopping))?;
 
     let (sender, lines, mut abort) = AbortGuard::channel(BUFFERED_EVENTS, event_stream::aborted());
     let writer = EventWriter { sender, metrics: Arc::clone(&app.context().metrics), _share: share };
@@ -92,7 +95,12 @@ pub async fn events(
         }
     });
 
-    Ok(event_stream::respond(ReceiverStream::new(lines)))
+    // A stream for an operator ends with the token. Where reads are private, the guard sees to that.
+    let response = event_stream::respond(ReceiverStream::new(lines));
+    match operator.filter(|_| app.context().public_reads) {
+        Some(operator) => guard::check_again(&app, operator, true, response).await,
+        None => Ok(response),
+    }
 }
 
 const UNKNOWN_EVENT_ID: EventId = EventId { run: 0, number: 0 };
@@ -188,7 +196,7 @@ mod tests {
         let capacity = Shared::new("streams", 1);
         let share = Requester::current().take(&capacity, 1);
         let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: share };
-        let subscription = events.subscribe(Start::Now, &[EventKind::Round]).unwrap();
+        let subscription = events.subscribe(Start::Now, &[EventKind::Round], Audience::Visitors).unwrap();
         events.publish(EventKind::Round, 1, serde_json::json!({}));
 
         let began = tokio::time::Instant::now();
@@ -202,7 +210,7 @@ mod tests {
         let events = Events::new(7);
         let (sender, lines) = mpsc::channel(BUFFERED_EVENTS);
         let writer = EventWriter { sender, metrics: Arc::new(Metrics::new()), _share: None };
-        let subscription = events.subscribe(Start::Now, &[EventKind::Ban]).unwrap();
+        let subscription = events.subscribe(Start::Now, &[EventKind::Ban], Audience::Visitors).unwrap();
 
         let publishing = async {
             for _ in 0..3 {

@@ -12,6 +12,7 @@ mod access;
 mod base;
 mod cluster_marker;
 mod config_watch;
+pub mod gitignore;
 pub mod node;
 mod process;
 mod start_check;

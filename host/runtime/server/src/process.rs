@@ -37,6 +37,7 @@ async fn run_until_signal(mut config: Config, options: Options, start_role: Star
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut hang_up = signal(SignalKind::hangup())?;
     let mut config_watch = options.watches_config.then(|| ConfigWatch::new(&config));
+    crate::gitignore::follow_config(&config);
 
     // Commands need every core. Slow reads have limits of their own, which leave time for the pings.
     let requests = SeparateRuntime::start("requests", 1, None).context("cannot start the threads of the REST API")?;
@@ -152,6 +153,7 @@ async fn reload_config(node: &Node, running: &mut Config, config_watch: Option<&
     let loaded = config::load(&running.file, &config::environment());
     let mut keys = Vec::new();
     if let Ok(config) = &loaded {
+        crate::gitignore::follow_config(config);
         // A restart within this process must not switch the admin token on again.
         running.adopt_access(config);
         keys = running.keys_needing_restart(config);

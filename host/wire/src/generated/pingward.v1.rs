@@ -3263,6 +3263,9 @@ pub mod from_validator {
         /// Whether the validator cannot write its records, and so signs none: at the start of a stream, and after a change.
         #[prost(bool, optional, tag = "7")]
         pub cannot_write: ::core::option::Option<bool>,
+        /// The time of the validator's own clock, ms since 1970: every few seconds.
+        #[prost(uint64, optional, tag = "8")]
+        pub clock_ms: ::core::option::Option<u64>,
     }
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct Unreachable {

@@ -75,6 +75,8 @@ pub enum FromValidator {
     FileGone(bool),
     /// Whether the validator cannot write its records, and so signs none.
     CannotWrite(bool),
+    /// The time of the validator's own clock, ms since 1970.
+    Clock(u64),
     /// The other validators that it cannot reach.
     Unreachable(BTreeSet<NodeId>),
 }
@@ -199,6 +201,7 @@ pub fn write_validator_message(from: &FromValidator) -> pb::FromValidator {
         FromValidator::DiskLow(is_low) => What::Alive(Alive { disk_low: Some(*is_low), ..Alive::default() }),
         FromValidator::FileGone(is_gone) => What::Alive(Alive { file_gone: Some(*is_gone), ..Alive::default() }),
         FromValidator::CannotWrite(cannot) => What::Alive(Alive { cannot_write: Some(*cannot), ..Alive::default() }),
+        FromValidator::Clock(clock_ms) => What::Alive(Alive { clock_ms: Some(*clock_ms), ..Alive::default() }),
         FromValidator::Unreachable(nodes) => {
             let validators = nodes.iter().map(|node| node.0.to_vec()).collect();
             What::Alive(Alive { unreachable: Some(Unreachable { validators }), ..Alive::default() })
@@ -247,6 +250,7 @@ pub fn read_validator_message(from: pb::FromValidator) -> Result<FromValidator, 
         What::Alive(Alive { disk_low: Some(is_low), .. }) => FromValidator::DiskLow(is_low),
         What::Alive(Alive { file_gone: Some(is_gone), .. }) => FromValidator::FileGone(is_gone),
         What::Alive(Alive { cannot_write: Some(cannot), .. }) => FromValidator::CannotWrite(cannot),
+        What::Alive(Alive { clock_ms: Some(clock_ms), .. }) => FromValidator::Clock(clock_ms),
         What::Alive(Alive { unreachable: Some(unreachable), .. }) => {
             if unreachable.validators.len() > VALIDATORS {
                 return Err(Malformed("too many unreachable validators"));

@@ -60,7 +60,7 @@ fn a_refused_file_and_a_changed_body_fail() {
     write("receipt.json", &receipt);
     write("keys.json", site.run_ok(&["validators", "keys"]).as_bytes());
 
-    let refused = try_run("verify receipt.json --file long.txt --keys keys.json --json");
+    let refused = try_run("verify receipt.json --file long.txt --any-author --keys keys.json --json");
     let failure: Value = serde_json::from_slice(&refused.stderr).unwrap();
     assert_eq!(
         (refused.status.code(), &failure["cause"], &failure["refused"]),

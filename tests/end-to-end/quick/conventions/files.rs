@@ -221,7 +221,7 @@ fn pipes_carry_backups_and_tables() {
     assert!(site.folder.join("link").is_symlink() && !site.folder.join("pipe").is_file());
 
     let mut set = Command::new(program());
-    set.args(["nodes", "set", "--from", "-", "--yes"])
+    set.args(["nodes", "set", "--from", "-", "--labels", "release,ports", "--yes"])
         .current_dir(&site.folder)
         .stdin(Stdio::piped())
         .stdout(Stdio::null());

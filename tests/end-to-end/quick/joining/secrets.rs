@@ -124,6 +124,34 @@ fn git_does_not_take_a_config_with_a_secret() {
 }
 
 #[test]
+fn git_takes_no_export_of_a_payout_and_no_config_that_has_got_a_secret() {
+    for is_restart in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let (site, mut running) = start_super(folder.path(), "");
+        site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
+
+        fs::create_dir(site.folder.join("paid")).unwrap();
+        site.run_ok(&["payout", "export", "first", "--out-file", "paid/[1].csv"]);
+        let redirected = fs::File::create(site.folder.join("first.csv")).unwrap();
+        let mut export = Command::new(program());
+        export.args(["payout", "export", "first"]).current_dir(&site.folder).stdout(redirected);
+        assert!(export.output().unwrap().status.success());
+        let added = || added_by_git(&site.folder).join(" ");
+        assert!(added().contains("node.toml") && !added().contains(".csv"), "{}", added());
+
+        site.add_config("[notify]\ncommand = [\"true\", \"secret\"]\n");
+        if is_restart {
+            running.stop();
+            running = site.start();
+        } else {
+            running.signal(rustix::process::Signal::HUP);
+        }
+        running.wait_for_line("the new rule", |line| line.contains("Git now ignores") && line.contains("/node.toml"));
+        assert!(!added().contains("node.toml"));
+    }
+}
+
+#[test]
 fn an_existing_gitignore_keeps_its_rules() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");

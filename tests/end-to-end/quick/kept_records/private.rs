@@ -49,7 +49,7 @@ fn an_author_gets_finds_and_verifies_its_own_records_and_no_others() {
         let found = json(&format!("record list --file note.txt {options}"));
         assert_eq!(digests(&found), [own]);
         fs::write(home.join("found.json"), found.to_string()).unwrap();
-        ok("verify found.json --file note.txt --keys keys.json");
+        ok("verify found.json --file note.txt --any-author --keys keys.json");
 
         let refusal = error(&format!("record watch --after 0 --once {options}"));
         assert!(refusal.contains("[no_token]") && refusal.contains("admin.token"), "{refusal}");

@@ -215,6 +215,18 @@ fn a_payout_is_closed(tab: &mut Tab, site: &Site, follower: &Site) {
     tab.click("dialog button", "Cancel");
     close(tab, "none");
     tab.see(".preview tr", "no payout address3");
+
+    // Three nodes have no address, so a budget needs its own confirmation.
+    let preview_with = |tab: &mut Tab, basis: &str| {
+        tab.click("dialog button", "Edit the input");
+        tab.wait_for(&format!("document.querySelector('[name=basis]').value = '{basis}'"));
+        tab.click("dialog button", "Preview");
+    };
+    preview_with(tab, "budget");
+    tab.see(".preview .notice", "per point covers all points");
+    tab.wait_for("!document.querySelector('[name=despite]').checkValidity()");
+    preview_with(tab, "rate");
+    tab.see(".preview", "2 per point");
     tab.confirm(address, "the first month");
     tab.see("h1", "Payout 2027.01");
     tab.wait_for(&format!(

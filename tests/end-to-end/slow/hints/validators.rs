@@ -1,9 +1,12 @@
 //! The hints about validators, their records and their statements.
 
 use std::fs;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use api::view::AlertCode;
-use cluster::kit::{Site, get, seal_record, start_followers, start_super, until};
+use cluster::kit::{Process, Site, get, program, seal_record, start_followers, start_super, until};
+use cluster::supers::FAKETIME;
 use kernel::records::order::BatchContents;
 use kernel::{ClusterId, Digest};
 use store::{Disk, Records};
@@ -105,6 +108,29 @@ pub fn the_only_validator_keeps_its_records_without_its_file() {
     operate(&validator, &command(&alert, "record import", &["../lab.backup"]));
     wait_for_end(&site, AlertCode::ValidatorFileGone);
     assert_eq!(get(&validator.api, "/v1/records")["records"][0]["digest"], digest);
+}
+
+#[test]
+pub fn a_wrong_clock_of_a_validator_is_set() {
+    if !Path::new(FAKETIME).exists() {
+        return test_support::skip("a wrong clock was not tested: run apt-get install faketime");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let validator = Site::of_validator(folder.path(), "v-1", &site);
+    let first = validator.start();
+    site.add_validator(&validator);
+    first.stop();
+
+    let mut ahead = Command::new(program());
+    ahead.arg("run").env("LD_PRELOAD", FAKETIME).env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME", "+5m");
+    let ahead = Process::spawn(&validator.name, &validator.folder, &mut ahead, Stdio::piped());
+    let alert = wait_for(&site, AlertCode::ValidatorClockOff);
+    assert!(alert.summary.contains("validator v-1 is") && alert.summary.contains("ahead of"), "{alert:?}");
+
+    ahead.stop();
+    let _set = validator.start();
+    wait_for_end(&site, AlertCode::ValidatorClockOff);
 }
 
 #[test]

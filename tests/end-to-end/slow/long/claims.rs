@@ -15,8 +15,20 @@ const POLICY: &str = "[policy.ban]\ncomponent = \"builtin:ban-strikes\"\n\
 /// next round.
 fn claim(claimer: &Site, api: &str, sequence: u64) -> Option<bool> {
     let sequence = sequence.to_string();
-    let arguments =
-        ["claim", "--key", "node.key", "--amount", "1", "--sequence", &sequence, "--api", api, "--output", "json"];
+    let arguments = [
+        "claim",
+        "--yes",
+        "--key",
+        "node.key",
+        "--amount",
+        "1",
+        "--sequence",
+        &sequence,
+        "--api",
+        api,
+        "--output",
+        "json",
+    ];
     until("a claim to be allowed in this round", || {
         let output = run(&claimer.folder, &arguments);
         let answer: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();

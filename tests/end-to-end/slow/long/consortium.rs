@@ -69,12 +69,12 @@ fn expel_a_member(lab: &mut Lab) {
     lab.start("museum-2");
     lab.wait_for_log("museum-2", "expelled");
     lab.kill("museum-2");
-    assert_eq!(lab.json("pingward claim --owner-key owner.key --node museum --amount all")["paid"], earned);
+    assert_eq!(lab.json("pingward claim --yes --owner-key owner.key --node museum --amount all")["paid"], earned);
 }
 
 fn keep_the_points_from_a_copy_of_the_key(lab: &mut Lab) {
     lab.run("cp library/node.key copy.key && pingward key new thief.key");
-    for request in ["claim --amount all", "retire --yes", "owner set --owner-key thief.key"] {
+    for request in ["claim --yes --amount all", "retire --yes", "owner set --owner-key thief.key"] {
         lab.refused_by_supers(&format!("{request} --key copy.key"), "wrong_signer");
     }
     // The owner key stays on a machine without a connection.

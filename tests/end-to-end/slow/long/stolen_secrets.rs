@@ -32,7 +32,7 @@ impl Sections {
 fn node_key(lab: &mut Lab, page: &mut Sections) {
     lab.run("cp follower-1/node.key stolen-node.key && cp follower-2/node.key lost-node.key");
     lab.wait_for_points("follower-1", 1);
-    lab.run("pingward claim --key stolen-node.key --amount 1");
+    lab.run("pingward claim --yes --key stolen-node.key --amount 1");
     lab.wait_for_points("follower-2", 1);
     lab.run("pingward owner set --key lost-node.key --owner-key thief.key");
 
@@ -43,7 +43,7 @@ fn node_key(lab: &mut Lab, page: &mut Sections) {
     lab.start("follower-1");
 
     for request in
-        ["claim --amount all", "retire --yes", "maintenance declare --for 1h", "owner set --owner-key thief.key"]
+        ["claim --yes --amount all", "retire --yes", "maintenance declare --for 1h", "owner set --owner-key thief.key"]
     {
         lab.refused_by_supers(&format!("{request} --key stolen-node.key"), "key_replaced");
     }
@@ -63,13 +63,13 @@ fn node_key(lab: &mut Lab, page: &mut Sections) {
 
 fn owner_key(lab: &mut Lab, page: &mut Sections) {
     lab.run("cp owner.key stolen-owner.key");
-    lab.run("pingward claim --owner-key stolen-owner.key --node follower-1 --amount 20");
+    lab.run("pingward claim --yes --owner-key stolen-owner.key --node follower-1 --amount 20");
 
     page.type_next(lab, "An owner key");
 
     let node = lab.key("follower-1/node.key");
     for request in [
-        format!("claim --amount all --node {node} --owner-key"),
+        format!("claim --yes --amount all --node {node} --owner-key"),
         format!("retire --yes --node {node} --owner-key"),
         format!("owner set --node {node} --owner-key thief.key --key"),
         format!("owner replace-key {node} --new-key unused.key --owner-key"),
@@ -78,7 +78,7 @@ fn owner_key(lab: &mut Lab, page: &mut Sections) {
     }
     lab.refused("pingward transfer --key stolen-owner.key --amount 1 --to follower-1", "insufficient");
     lab.wait_for_points("follower-1", 1);
-    lab.run("pingward claim --owner-key next-owner.key --amount all");
+    lab.run("pingward claim --yes --owner-key next-owner.key --amount all");
 }
 
 fn tokens(lab: &mut Lab, page: &mut Sections) {

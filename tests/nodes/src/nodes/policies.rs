@@ -42,7 +42,7 @@ async fn a_follower_learns_of_a_scheduled_a_cancelled_and_an_active_policy() {
     let mut view = context.part::<FollowerPart>().unwrap().view.clone();
     timeout(HANG, view.wait_for(|view| view.policies.is_some() && view.status.is_some())).await.unwrap().unwrap();
 
-    let mut events = context.events.subscribe(Start::Now, &[EventKind::Policy]).unwrap();
+    let mut events = context.events.subscribe(Start::Now, &[EventKind::Policy], Audience::Operators).unwrap();
     let reward = async || http::get(&follower, "/v1/status").await["rules"]["reward"].clone();
     let before = group(&super_1).read(|state| state.active(Slot::Reward).unwrap().0.to_string());
 

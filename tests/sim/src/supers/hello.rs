@@ -127,6 +127,7 @@ impl World {
             source_port: hello.port,
             port_taken: false,
             busy_ms: load.has_too_many_joins().then(|| load.spread_ms(state)),
+            advertises_loopback: true,
         }
     }
 

@@ -1,13 +1,13 @@
 //! Fits the cure of a fault to the member's circumstances, and chooses the command that tests it.
 
 use config::builtin;
-use kernel::State;
 use kernel::base::format::format_duration;
 use kernel::base::limits::REFUSED_WAIT_MS;
 use kernel::checks::secret::PLACEHOLDER;
 use kernel::members::Member;
 use kernel::round::blame::ExcuseKind;
 use kernel::round::facts::{Condition, RoundFacts};
+use kernel::{NodeId, State};
 
 use super::Subject;
 use crate::action::{Action, ActionKind, Machine};
@@ -31,6 +31,14 @@ pub fn is_catching_up(member: &Member, facts: RoundFacts) -> bool {
     failure.is_some_and(|failure| !failure.is_shared()) && facts.has_excuse(ExcuseKind::CommonCause)
 }
 
+/// The cure for an absent member in whose place another one is up.
+pub fn namesake_cure(namesake: NodeId) -> String {
+    format!(
+        "The node {namesake} has the same name, and is up at the same address. If that is this node, it has lost its \
+         key: put its old `node.key` back, and restart it. The points stay with the old key."
+    )
+}
+
 impl Subject<'_> {
     /// The usual cure, unless the last round suggests that the owner has nothing to repair. The first rule that applies wins.
     pub(super) fn cure(&self, fault: &Fault) -> String {
@@ -38,7 +46,9 @@ impl Subject<'_> {
         let facts = self.cluster.facts_of(member);
         let is_doubtful = facts.condition == Condition::Doubtful;
 
-        let cure = if facts.condition == Condition::Maintenance {
+        let cure = if let Some(namesake) = self.evidence.namesake {
+            return namesake_cure(namesake);
+        } else if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end your own window early, you keep the unused time."
         } else if fault.is_failed_check() && member.profile.service.is_none() {
             "Set `service.port` in the node's config to the port of its service, and restart the node."

@@ -39,9 +39,12 @@ pub struct ClosePayoutBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
     /// Instead of a rate: the amount that all paid points share, such as `1000`. An address whose share is rounded down to
-    /// 0 keeps its points.
+    /// 0 keeps its points. While points wait for an address, a budget is refused with `addresses_missing`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget: Option<String>,
+    /// Close with a budget although points wait for an address. They get nothing of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_warnings: bool,
     /// The number of decimals of the currency, up to 30. A rate or a budget needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decimals: Option<u8>,
@@ -107,6 +110,9 @@ pub struct PayoutPreview {
     pub changed_addresses: u64,
     /// 20 of those rows: first those with a previous address, and then by their points.
     pub changed_rows: Vec<PayoutRowView>,
+    /// Null unless the close needs `accept_warnings`, because its budget would go only to the members that have an
+    /// address. It is then the `rate` at which the budget pays all points.
+    pub covering_rate: Option<String>,
     /// What may be a mistake.
     pub warnings: Vec<PayoutWarning>,
     /// Send this with the close, so that it pays these rows; without a cut-off, also the points of the rounds in between.
@@ -144,6 +150,7 @@ impl PayoutPreview {
             waiting_rows: waiting.into_iter().take(limit).map(view).collect(),
             changed_addresses: before.len() as u64,
             changed_rows: changed.into_iter().take(limit).map(view).collect(),
+            covering_rate: payout.covering_rate(),
             warnings: Vec::new(),
             preview_digest: None,
         }

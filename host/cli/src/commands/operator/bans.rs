@@ -134,7 +134,7 @@ pub struct BanAdd {
     /// Length of the ban in rounds, instead of --for
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), conflicts_with = "duration")]
     rounds: Option<u64>,
-    /// Reason, also shown to the nodes
+    /// Reason, also shown to the nodes; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
@@ -203,7 +203,7 @@ pub struct BanLift {
     #[arg(long = "from", value_name = "ROUND|DURATION|TIME", value_parser = start)]
     #[arg(requires = "policy", conflicts_with_all = ["nodes", "label", "list"])]
     since: Option<Start>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]

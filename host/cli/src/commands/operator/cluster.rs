@@ -215,7 +215,7 @@ fn tolerance(answer: &MemberChanged) -> String {
 pub struct Remove {
     /// The super's key, at least 8 digits of it, or its name
     node: String,
-    /// Reason, for the change log and for the removed super
+    /// Reason, for the change log and for the removed super; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]

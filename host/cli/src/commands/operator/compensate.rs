@@ -71,7 +71,7 @@ pub struct Compensate {
     /// Only the deductions from this round or time on, or those of the last minutes, hours or days, such as 2h
     #[arg(long = "from", value_name = "ROUND|DURATION|TIME", value_parser = start, conflicts_with = "file")]
     since: Option<Start>,
-    /// Reason for the change log; each line also has its own reason
+    /// Reason for the change log, which anybody can read; each line also has its own reason
     #[arg(long, value_parser = reason, default_value = "compensation")]
     reason: String,
     /// Pay all lines, also those that were paid before; use a file that has only the lines to repeat

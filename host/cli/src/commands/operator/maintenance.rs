@@ -77,7 +77,7 @@ struct AddMaintenance {
     /// End of the window, instead of --for
     #[arg(long, value_name = "TIME", value_parser = time_ms, conflicts_with = "duration")]
     end: Option<u64>,
-    /// Reason, shown to everybody who may read about the nodes
+    /// Reason, shown with the nodes; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
@@ -128,7 +128,7 @@ struct LiftMaintenance {
     /// Choose the window by its planned end
     #[arg(long, value_name = "TIME", value_parser = time_ms)]
     end: Option<u64>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]

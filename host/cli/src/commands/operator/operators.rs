@@ -77,7 +77,7 @@ pub struct Add {
     /// How long the token is valid; the default is until it is revoked
     #[arg(long = "valid-for", value_name = "DURATION", value_parser = duration_ms)]
     valid: Option<u64>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; only operators can read it
     #[arg(long, value_parser = reason, default_value = "added by hand")]
     reason: String,
     #[command(flatten)]
@@ -196,7 +196,7 @@ pub struct Revoke {
     /// The operator's name
     #[arg(value_parser = holder_name)]
     name: String,
-    /// Reason, stored in the change log
+    /// Reason for the change log; only operators can read it
     #[arg(long, value_parser = reason, default_value = "revoked by hand")]
     reason: String,
     #[command(flatten)]

@@ -227,7 +227,7 @@ pub struct AcceptPolicy {
     /// The policy's slot
     #[arg(value_parser = slot)]
     slot: Slot,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
     /// Only list the nodes whose suspension or ban is paused
@@ -301,7 +301,7 @@ pub struct Rollback {
     /// The policy's slot
     #[arg(value_parser = slot)]
     slot: Slot,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "rolled back by hand")]
     reason: String,
     #[command(flatten)]

@@ -63,7 +63,7 @@ pub struct Create {
     /// How long a secret token is valid; the default is 24h, the limit 30d
     #[arg(long, value_name = "DURATION", value_parser = duration_ms)]
     valid_for: Option<u64>,
-    /// The reason, for the change log
+    /// Reason for the change log; only operators can read it
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
@@ -77,7 +77,7 @@ pub struct Create {
 pub struct Revoke {
     /// The token, or its id from `pingward token list`
     token: String,
-    /// The reason, for the change log
+    /// Reason for the change log; only operators can read it
     #[arg(long, value_name = "TEXT", default_value = "", value_parser = optional_reason)]
     reason: String,
     #[command(flatten)]
@@ -202,7 +202,7 @@ impl Revoke {
 /// Whether a follower that dials the supers' addresses is refused without an invitation.
 async fn needs_invitation(api: &ApiClient) -> Result<bool, Failure> {
     let directory = read_directory(api).await?;
-    let is_on_loopback = directory.super_addresses().iter().all(is_local);
+    let is_on_loopback = directory.super_addresses().iter().all(PeerAddress::is_loopback);
     Ok(match api.read::<Status>("/v1/status").await?.group {
         Some(group) => group.closed && !(is_on_loopback && group.admits_loopback),
         None => directory.closed && !is_on_loopback,
@@ -256,8 +256,9 @@ fn id_of(digest: &str) -> String {
     trim_copied(digest).to_lowercase().trim_start_matches("sha256:").chars().take(ID_DIGITS).collect()
 }
 
+/// Whether no other machine can use the address.
 fn is_local(address: &PeerAddress) -> bool {
-    address.host == "localhost" || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified())
+    address.is_loopback() || address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
 }
 
 #[cfg(test)]

@@ -148,7 +148,7 @@ fn round_text(RoundView { summary: round, slots, .. }: &RoundView) -> String {
 #[command(after_help = "Example:
   pingward rounds accept --reason \"the rack was switched off\"")]
 pub struct AcceptRound {
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "accepted by hand")]
     reason: String,
     #[command(flatten)]

@@ -41,7 +41,7 @@ pub struct RemoveNodes {
     /// Move earned points to wallets, which no payout covers; for networks that make no payouts
     #[arg(long)]
     to_wallets: bool,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "removed by hand")]
     reason: String,
     #[command(flatten)]

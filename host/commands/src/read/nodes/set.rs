@@ -32,8 +32,9 @@ use crate::options::values::{reason, server_name};
 /// Labels are public, and filter the pool and the list of nodes. They override those of the node's list.
 ///
 /// --from sets the labels of many nodes in one decision, for example the bytes that each has served. The command shows
-/// the changes, and asks first. If a row cannot be used, the exit code is 1. An unreadable number in a label that a
-/// policy reads stops the whole file.
+/// the changes, and asks first. It takes the columns that --labels names, that a node has as a label, or that an active
+/// policy reads. If it leaves out a column or a row, the exit code is 1. An unreadable number in a label that a policy
+/// reads stops the whole file.
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("change").required(true).multiple(true),
@@ -44,7 +45,7 @@ use crate::options::values::{reason, server_name};
   pingward nodes set follower-1 --remove-label weight
   pingward nodes set follower-1 --endpoint https://mirror.example.org/debian
   pingward nodes set follower-1 --endpoint none
-  pingward nodes set --from work.csv --remove-others --yes
+  pingward nodes set --from work.csv --labels bytes,stake --remove-others --yes
 
 Example of a CSV file:
   node,bytes,stake
@@ -74,7 +75,7 @@ pub struct SetNode {
     removed_labels: Vec<String>,
     #[command(flatten)]
     table: TableOptions,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! What `verify` says about the valid records of a file: their number, time, range and gaps.
+//! What `verify` says about the valid records of a file: their number, time, authors, range and gaps.
 
 use api::directory::Directory;
 use api::view::{RecordRange, RecordView, to_json};
@@ -8,6 +8,7 @@ use kernel::records::record_set::RecordSet;
 use kernel::records::set_limits::SetId;
 use serde_json::Value;
 
+use super::authors::{AuthorCounts, proven_author};
 use super::reliance::Reliance;
 use crate::records::record::{reason_of, signers, signers_label};
 use crate::records::saved::file::SavedRecord;
@@ -37,6 +38,7 @@ pub(super) struct Summary<'a> {
     /// The reason of the last refusal.
     pub refusal: String,
     first: Option<RecordView>,
+    authors: AuthorCounts,
     timed: u64,
     seen_by_ms: Option<u64>,
     present: RecordSet,
@@ -55,6 +57,7 @@ impl<'a> Summary<'a> {
             refused: 0,
             refusal: String::new(),
             first: None,
+            authors: AuthorCounts::default(),
             timed: 0,
             seen_by_ms: None,
             present: RecordSet::default(),
@@ -80,6 +83,7 @@ impl<'a> Summary<'a> {
             self.refused += 1;
             self.refusal = reason_of(saved.record.certificate.as_ref()).into();
         }
+        self.authors.add(&saved.record);
         self.timed += u64::from(facts.seen_by_ms.is_some());
         self.seen_by_ms = self.seen_by_ms.max(facts.seen_by_ms);
         self.is_export |= saved.place.is_some();
@@ -140,6 +144,7 @@ impl<'a> Summary<'a> {
             let untimed = pluralize(&(self.count - self.timed), "record proves", "records prove");
             lines.push(format!("{untimed} no time: {NO_TIME} them"));
         }
+        lines.extend(self.authors.lines());
         lines
     }
 
@@ -174,11 +179,12 @@ fn record_lines(record: &RecordView, seen: Option<String>) -> Vec<String> {
         Some(seen) => format!("a quorum had seen it by {seen}"),
         None => format!("it proves no time: {NO_TIME} it"),
     });
+    lines.push(match proven_author(record) {
+        Some(author) => format!("author {author}"),
+        None => "without the body, it proves the refusal of this digest, but not the author".into(),
+    });
 
     let label = signers_label(&record.state);
     lines.extend(certificate.signatures.iter().map(|signature| format!("{label} {}", signature.validator)));
-    if record.body.is_none() {
-        lines.push("without the body, it proves the refusal of this digest, but not the author".into());
-    }
     lines
 }

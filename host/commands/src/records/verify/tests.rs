@@ -163,7 +163,9 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
     let file = dir.path().join("record.json");
     std::fs::write(&file, serde_json::to_vec(&record).unwrap()).unwrap();
     let output = crate::options::output::OutputOptions { output: Format::Table };
-    let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
+    let failure = Verify { file: file.clone(), keys: None, body: None, author: AuthorOptions::default(), output }
+        .run()
+        .unwrap_err();
     assert_eq!((failure.message.as_str(), failure.is_usage_error), ("consistent, signers unknown", false));
 
     // A page of `record list`, and the lines of `record watch`.
@@ -195,7 +197,9 @@ fn a_record_needs_a_quorum_of_its_set_and_the_keys_to_be_valid() {
 
     for empty in ["", r#"{"records": []}"#] {
         std::fs::write(&file, empty).unwrap();
-        let failure = Verify { file: file.clone(), keys: None, body: None, output }.run().unwrap_err();
+        let failure = Verify { file: file.clone(), keys: None, body: None, author: AuthorOptions::default(), output }
+            .run()
+            .unwrap_err();
         assert!(failure.message.ends_with("the file has no records"));
     }
 }

@@ -3,9 +3,10 @@
 use api::text::{set_command, stage_command};
 use api::view::{PoliciesView, PolicyView, SettingsView};
 use config::{Component, Config, PolicySource, builtin};
-use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
+use kernel::members::admission::AdmissionMode;
 use kernel::policies::interface::Slot;
+use kernel::{Digest, Settings};
 
 use super::Finding;
 
@@ -13,6 +14,7 @@ const CHECK: &str = "config";
 
 pub(super) fn check(config: &Config, settings: &SettingsView, policies: &PoliciesView) -> Vec<Finding> {
     let mut findings = compare_settings(config, settings);
+    findings.extend(open_admission(config, settings));
     for slot in Slot::ALL {
         let view = policies.slots.get(slot);
         let policy = view.scheduled.as_ref().map_or(view.active.as_ref(), |scheduled| scheduled.policy.as_ref());
@@ -32,6 +34,20 @@ fn compare_settings(config: &Config, view: &SettingsView) -> Vec<Finding> {
         })
     };
     config.settings.entries().into_iter().filter_map(compare).collect()
+}
+
+/// Clusters of early releases are open without anybody's decision.
+fn open_admission(config: &Config, view: &SettingsView) -> Option<Finding> {
+    // The file's value is `open` only if the file says so.
+    if view.latest(Settings::ADMISSION)? != "open" || config.settings.admission_mode() == AdmissionMode::Open {
+        return None;
+    }
+
+    let hint = format!(
+        "to close the network, run: {}. If it is meant to be open, write admission = \"open\" under [cluster]",
+        set_command(Settings::ADMISSION, "local")
+    );
+    Some(Finding::warning("admission", "the network is open: anybody who reaches a super can join and earn", hint))
 }
 
 fn compare_policy(config: &Config, slot: Slot, policy: Option<&PolicyView>) -> Option<Finding> {

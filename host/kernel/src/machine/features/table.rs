@@ -412,6 +412,8 @@ features! {
     // Release 0.17.0
     /// Only an operator rolls a policy back. The state remembers rollbacks, series of faults, deductions and high fuel.
     GuardedPolicies = 16,
+    /// A ban keeps its [length in time](crate::settlement::ban::length) when rounds change. An upgrade hides payout addresses.
+    TimedBans = 16,
 }
 
 #[cfg(test)]

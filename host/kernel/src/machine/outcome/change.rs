@@ -70,6 +70,12 @@ impl ChangeLogEntry {
         self.typed_subject.clone().or_else(|| untyped::parse(self))
     }
 
+    /// Whether the line is about an operator or a token. Only operators may read those lists, and so these lines.
+    pub fn is_private(&self) -> bool {
+        use ChangeSubject::{OperatorAdded, OperatorRevoked, Permit, PermitRevoked};
+        matches!(self.about(), Some(OperatorAdded(_) | OperatorRevoked(_) | Permit(_) | PermitRevoked(_)))
+    }
+
     /// Whether the line is only about a detail of one member. Scripts make such changes by the thousand.
     pub fn is_member_detail(&self) -> bool {
         matches!(

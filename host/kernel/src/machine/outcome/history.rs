@@ -156,6 +156,9 @@ pub struct Move {
     /// The cause of the change.
     #[n(9)]
     pub by: MoveCause,
+    /// The length of the rounds up to `until`, ms. `None` without `until`, and below feature level 16.
+    #[n(10)]
+    pub interval_ms: Option<u64>,
 }
 
 crate::named_enum! {

@@ -34,7 +34,14 @@ impl World {
 fn closing_keeps_the_members_and_refuses_strangers_at_once() {
     let mut world = World::closed(&[1]);
     let join = Join { node: id(2), ..world.join("n") };
-    let hello = Hello { source_port: join.port, join, cluster: "lab".into(), port_taken: false, busy_ms: None };
+    let hello = Hello {
+        source_port: join.port,
+        join,
+        cluster: "lab".into(),
+        port_taken: false,
+        busy_ms: None,
+        advertises_loopback: true,
+    };
     assert_eq!(world.state.check_hello(&hello), Err(HelloRejection::NotAdmitted(AdmissionError::NotInvited)));
     assert_eq!(world.join_key(2), refused(AdmissionError::NotInvited));
     world.operate("", Operation::Ban { node: id(1), rounds: 1 }).reply.unwrap();
@@ -218,4 +225,23 @@ fn a_removed_key_returns_with_the_owner_that_it_had() {
     world.invite("fleet again", 2, owned_by(9)).unwrap();
     [1, 2].into_iter().for_each(|number| drop(world.join_with(number, "fleet again").unwrap()));
     assert_eq!([1, 2].map(|number| world.state.members[&id(number)].owner_key()), [None, Some(id(8))]);
+}
+
+#[test]
+fn local_admits_loopback_only_at_a_super_that_advertises_loopback() {
+    for (mode, expected) in [("local", [true, false]), ("open", [true, true]), ("invited", [false, false])] {
+        let mut world = World::with_keys(&[1]);
+        let change = SettingChange { key: "cluster.admission".into(), value: mode.into() };
+        world.operate("", Operation::ChangeSettings(vec![change])).reply.unwrap();
+
+        let is_admitted = |number, advertises_loopback| {
+            let join = Join { node: id(number), ip: Ip::V4([127, 0, 0, 1]), ..world.join("n") };
+            let cluster = "lab".into();
+            let hello =
+                Hello { source_port: join.port, join, cluster, port_taken: false, busy_ms: None, advertises_loopback };
+            world.state.check_hello(&hello).is_ok()
+        };
+        assert_eq!([is_admitted(2, true), is_admitted(2, false)], expected, "{mode}");
+        assert!(is_admitted(1, false), "a member stays");
+    }
 }

@@ -6,7 +6,7 @@ use crate::{Command, Leave, Operation, Settings};
 fn hello(world: &World, name: &str) -> Hello {
     let join = world.join(name);
     let cluster = world.state.meta.cluster.to_string();
-    Hello { source_port: join.port, join, cluster, port_taken: false, busy_ms: None }
+    Hello { source_port: join.port, join, cluster, port_taken: false, busy_ms: None, advertises_loopback: true }
 }
 
 #[test]

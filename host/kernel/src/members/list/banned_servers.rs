@@ -16,7 +16,7 @@ use crate::{NodeId, State};
 pub(super) struct BannedServers<'a> {
     state: &'a State,
     servers: BTreeSet<String>,
-    /// The places of all members. Few syncs move a banned member, and only those need them.
+    /// The places of all members. Few syncs change a URL, and only those need them.
     places: OnceCell<BTreeSet<String>>,
 }
 
@@ -32,7 +32,7 @@ impl<'a> BannedServers<'a> {
         let server = row.endpoint.server();
         if let Some(own) = member.and_then(|member| banned_server(self.state, node, member)) {
             // A mirror that has moved is often banned before somebody corrects its row. Its ban moves with it.
-            let is_other_member = own != server && self.places().contains(&row.endpoint.place());
+            let is_other_member = own != server && self.member_places().contains(&row.endpoint.place());
             return if is_other_member { Err(Skip::MovesBanned) } else { Ok(()) };
         }
 
@@ -44,7 +44,7 @@ impl<'a> BannedServers<'a> {
         Ok(())
     }
 
-    fn places(&self) -> &BTreeSet<String> {
+    pub(super) fn member_places(&self) -> &BTreeSet<String> {
         let endpoints = self.state.members.values().filter_map(|member| member.profile.approved_endpoint());
         self.places.get_or_init(|| endpoints.map(Endpoint::place).collect())
     }

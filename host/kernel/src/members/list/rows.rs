@@ -82,6 +82,7 @@ pub enum Skip {
     IdInUse,
     BannedServer,
     MovesBanned,
+    MovesHistory,
     Expelled,
     Retired,
     KeyInUrl,
@@ -105,6 +106,7 @@ impl Skip {
             Self::IdInUse => "id_in_use",
             Self::BannedServer => "banned_server",
             Self::MovesBanned => "moves_banned",
+            Self::MovesHistory => "moves_history",
             Self::Expelled => "expelled",
             Self::Retired => "retired",
             Self::KeyInUrl => "key_in_url",
@@ -137,6 +139,10 @@ impl fmt::Display for Skip {
             Self::MovesBanned => f.write_str(
                 "the node with this id is banned or expelled, and another node has had this URL; give each row the id of \
                  its node",
+            ),
+            Self::MovesHistory => f.write_str(
+                "this id belongs to another server: another node has the new URL, or another row has the old one; keep \
+                 the id of each server, and give a new server a new id",
             ),
             Self::Expelled => f.write_str("an operator has expelled this node"),
             Self::Retired => f.write_str("its owner has retired this node"),

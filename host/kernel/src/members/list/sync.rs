@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use minicbor::{Decode, Encode};
 
 use super::apply::SyncSummary;
-use super::banned_servers::BannedServers;
+use super::histories::Histories;
 use super::key_of;
 use super::rows::{ListRow, Prepared, Skip};
 use crate::base::limits::LIST_CHANGE_ROWS;
@@ -144,23 +144,24 @@ impl<'a> Neighbours<'a> {
     }
 
     /// The places of the rows that the cluster refuses.
-    fn refused_places(&self, list: &str, rows: &[(usize, ListRow)], banned: &BannedServers<'_>) -> BTreeSet<String> {
-        let refused = rows.iter().filter(|(_, row)| self.planned_effect(key_of(list, &row.id), row, banned).is_err());
+    fn refused_places(&self, list: &str, rows: &[(usize, ListRow)], histories: &Histories<'_>) -> BTreeSet<String> {
+        let refused =
+            rows.iter().filter(|(_, row)| self.planned_effect(key_of(list, &row.id), row, histories).is_err());
         refused.map(|(_, row)| row.endpoint.place()).collect()
     }
 
-    /// Like [`Self::effect_of`], but with the bans. A restore repeats syncs without this test, because the bans in a
-    /// backup may have ended before them.
+    /// Like [`Self::effect_of`], but with the [`Histories`]. A restore repeats syncs without that test, because the bans
+    /// in a backup may have ended before them.
     fn planned_effect(
         &self,
         node: NodeId,
         row: &ListRow,
-        banned: &BannedServers<'_>,
+        histories: &Histories<'_>,
     ) -> Result<(RowEffect, NodeId), Skip> {
         let effect = self.effect_of(node, row);
         // Only the expelled server's own row is left out on purpose.
         if matches!(effect, Ok(_) | Err(Skip::Expelled)) {
-            banned.check(&node, row)?;
+            histories.check(&node, row)?;
         }
         effect
     }
@@ -240,7 +241,7 @@ impl Member {
 
 impl State {
     /// What a sync of a list with these rows would do. A member whose row is skipped for a typo or for a reason of the cluster stays as it is.
-    pub fn plan_sync(&self, list: &str, mut prepared: Prepared) -> Result<SyncPlan, Rejection> {
+    pub fn plan_sync(&self, list: &str, prepared: Prepared) -> Result<SyncPlan, Rejection> {
         let entries = self.members.iter().filter_map(|(node, member)| Some((member.list_entry()?, (*node, member))));
         let own: BTreeMap<&str, _> =
             entries.filter(|(entry, _)| entry.list == list).map(|(entry, it)| (entry.id.as_str(), it)).collect();
@@ -250,11 +251,11 @@ impl State {
         let mut missing: Vec<_> =
             own.iter().filter(|(id, (_, member))| !ids.contains(*id) && !member.is_dropped()).collect();
 
-        let banned = BannedServers::of(self);
+        let histories = Histories::of(self, &prepared);
         // A row that is skipped must not drop the member that has its id or its URL.
         let all_missing = missing.iter().map(|(_, (node, _))| *node).collect();
-        let mut kept = Neighbours::of(self, list, &all_missing)?.refused_places(list, &prepared.rows, &banned);
-        kept.append(&mut prepared.kept);
+        let mut kept = Neighbours::of(self, list, &all_missing)?.refused_places(list, &prepared.rows, &histories);
+        kept.extend(prepared.kept.iter().cloned());
         for (id, (_, member)) in &missing {
             if kept.contains(**id) || member.profile.approved_endpoint().is_some_and(|it| kept.contains(&it.place())) {
                 ids.insert(id);
@@ -266,13 +267,13 @@ impl State {
         let dropped =
             missing.iter().filter_map(|(_, (node, member))| Some((RowEffect::Dropped, *node, member.list_row()?)));
         let mut changes: Vec<_> = dropped.collect();
-        let mut skipped = prepared.skipped;
+        let mut skipped = prepared.skipped.clone();
         let mut unchanged = 0;
 
         let mut accepted = Vec::new();
         for (at, row) in &prepared.rows {
             let node = own.get(row.id.as_str()).map_or_else(|| key_of(list, &row.id), |(node, _)| *node);
-            match neighbours.planned_effect(node, row, &banned) {
+            match neighbours.planned_effect(node, row, &histories) {
                 Ok((effect, node)) => accepted.push((*at, effect, node, row)),
                 Err(skip) => skipped.push((*at, skip)),
             }

@@ -22,6 +22,7 @@ use crate::{
 mod bans;
 mod columns;
 mod edits;
+mod histories;
 mod races;
 
 const OWNER: u8 = 50;

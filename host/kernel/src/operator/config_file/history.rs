@@ -99,6 +99,10 @@ impl KeyHistory {
         self.copies.values().any(|copy| copy.entry.written != FileValue::Absent)
     }
 
+    pub fn is_written(&self, value: &FileValue) -> bool {
+        self.copies.values().any(|copy| copy.entry.written == *value)
+    }
+
     /// Notes what a super's file says now.
     pub fn read(&mut self, node: NodeId, entry: &FileEntry) {
         let written = &entry.written;

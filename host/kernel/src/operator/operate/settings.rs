@@ -4,8 +4,8 @@ use super::Decision;
 use crate::base::limits::{NOTICE_ROUNDS, SETTING_CHANGES};
 use crate::members::admission::AdmissionMode;
 use crate::{
-    ChangeLogEntry, ChangeSubject, Effects, Feature, Rejection, Reply, RoundId, SettingChange, SettingError, Settings,
-    State, VersionRange,
+    ChangeLogEntry, ChangeSubject, Effects, Feature, FeatureLevel, Rejection, Reply, RoundId, SettingChange,
+    SettingError, Settings, State, VersionRange,
 };
 
 impl State {
@@ -99,6 +99,26 @@ impl State {
 
         self.meta.settings_next = Some((round, next));
         Ok(Reply::From { round: versions_from.max(round), memory_empty: 0, strikes_reset: 0 })
+    }
+
+    /// Hides the payout addresses of an upgraded cluster, unless a config file shows them. Showing them was once the
+    /// default, and the state does not tell that from an admin's choice.
+    pub(crate) fn hide_addresses_once(&mut self, from: FeatureLevel, now_ms: u64, effects: &mut Effects) {
+        const KEY: &str = "payouts.hide_addresses";
+        // A new cluster raises its level too, before its first round, and has the settings of its config.
+        let is_upgrade =
+            !from.has(Feature::TimedBans) && self.has(Feature::TimedBans) && self.meta.settled > RoundId(0);
+        if !is_upgrade || self.hides_payout_addresses() || self.is_value_in_a_file(KEY, "false") {
+            return;
+        }
+
+        let unchanged = (self.meta.settled.plus(NOTICE_ROUNDS), self.meta.settings.clone());
+        let (_, next) = self.meta.settings_next.get_or_insert(unchanged);
+        next.hide_payout_addresses = 1;
+
+        let change = ChangeLogEntry::new(ChangeSubject::Setting(KEY.into()), "false".into(), "true".into());
+        let reason = "the upgrade hides payout addresses; an admin can show them again".into();
+        effects.add_change(ChangeLogEntry { now_ms, reason, ..change });
     }
 
     /// The round from which all of these settings have their latest values; `None` if they have them already.

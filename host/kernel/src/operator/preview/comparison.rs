@@ -91,6 +91,12 @@ fn run(state: &State, settings: &Settings) -> State {
 }
 
 fn fates(unchanged: &State, changed: &State) -> Fates {
+    // A ban that keeps its length in time is unchanged. The new settings apply from the second of the two rounds on.
+    let unchanged = &mut unchanged.clone();
+    let first_round = RoundId(unchanged.meta.settled.0 - 1);
+    let effects = &mut Effects::new(unchanged.meta.applied, Mode::Simulated);
+    unchanged.keep_ban_lengths(first_round, changed.meta.settings.interval_ms, effects);
+
     let mut all = Fates::new();
     for (node, old) in unchanged.members.iter() {
         let found = match changed.members.get(node) {

@@ -40,8 +40,6 @@ impl Preview<'_> {
         for text in texts {
             self.add("round.interval_ms", self.queued(), text);
         }
-
-        self.check_bans();
     }
 
     fn describe_pay(&self) -> String {
@@ -98,18 +96,5 @@ impl Preview<'_> {
         let next = exact_duration(next_ms.into());
         let now = exact_duration(now_ms.into());
         Some(format!("The notice of `guardrails.notice_rounds` lasts {next} instead of {now}."))
-    }
-
-    fn check_bans(&mut self) {
-        let settled = self.state.meta.settled;
-        let bans = self.state.count_members(|member| member.hot.standing.is_excluded() && member.hot.until > settled);
-        if bans == 0 {
-            return;
-        }
-
-        let subject = pluralize(&bans, "ban or suspension is", "bans and suspensions are");
-        let verb = if bans == 1 { "ends" } else { "end" };
-        let direction = if self.next.interval_ms > self.now.interval_ms { "later" } else { "earlier" };
-        self.add("round.interval_ms", bans, format!("{subject} counted in rounds, and {verb} {direction}."));
     }
 }

@@ -98,11 +98,11 @@ fn effects_that_cannot_be_undone_are_reported() {
         "{text}"
     );
 
-    // 30 days of rounds of an hour are 720 rounds.
-    let (affected, text) = effects(&world, "round.interval_ms", "3600000");
-    assert_eq!(affected, [5, 1, 1].map(|members| ("round.interval_ms", members)), "{text}");
-    assert!(text.contains("1 ban or suspension is counted in rounds, and ends later."), "{text}");
-    assert!(effects(&world, "round.interval_ms", "5000").1.ends_with("and ends earlier."));
+    // The ban keeps its length in time, so only the pay is named.
+    for interval_ms in ["3600000", "5000"] {
+        let (affected, text) = effects(&world, "round.interval_ms", interval_ms);
+        assert_eq!(affected, [("round.interval_ms", 5)], "{text}");
+    }
 }
 
 #[test]

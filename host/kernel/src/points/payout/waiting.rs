@@ -1,4 +1,4 @@
-//! Points that a payout leaves waiting do not keep its price. Previews warn of that.
+//! Points that a payout leaves waiting do not keep its price. Previews warn of that, and a budget is refused for it.
 
 use super::Payout;
 use crate::points::amounts::{Basis, Price};
@@ -7,8 +7,19 @@ use crate::{Points, State};
 impl Payout {
     /// The points of its period that it does not pay.
     pub fn waiting_points(&self) -> Points {
-        let shares = [self.without_address, self.below_minimum, self.expelled, self.returned_share()];
-        shares.iter().fold(Points::ZERO, |sum, share| sum.plus(share.points))
+        self.points_without_row().plus(self.returned_share().points)
+    }
+
+    /// The points of its period that none of its rows has.
+    pub fn points_without_row(&self) -> Points {
+        self.without_address.points.plus(self.below_minimum.points).plus(self.expelled.points)
+    }
+
+    /// `Some` if its budget would go only to those who have an address already. The value is the rate at which the budget
+    /// pays all points of the period.
+    pub fn covering_rate(&self) -> Option<String> {
+        let price = self.price.as_ref().filter(|_| self.without_address.points > Points::ZERO)?;
+        price.covering_rate(self.paid.points.plus(self.points_without_row()).0.unsigned_abs())
     }
 }
 

@@ -156,6 +156,7 @@ impl<'a> Settlement<'a> {
                 until: if decision.until == NO_END { None } else { Some(decision.until) },
                 reason: decision.reason.to_string(),
                 by: decision.by,
+                interval_ms: self.meta.interval_of_move(decision.until),
             });
         }
     }

@@ -269,6 +269,7 @@ impl Comparison<'_> {
             outages: _,
             restriction_changed_ms: _,
             last_ban: _,
+            ban_terms: _,
         } = &*then.profile;
 
         if *class != now.profile.class {

@@ -25,6 +25,7 @@ use crate::points::compensate::PaidLine;
 use crate::points::ledger::Account;
 use crate::points::payout::{Payout, PayoutRow};
 use crate::records::incarnation_end::IncarnationEnd;
+use crate::settlement::ban::length::rounds_of_same_time;
 use crate::{Join, NodeId, Operation, Points, SettingChange, Settings, State, Super};
 
 /// Lost changes in one step.
@@ -495,7 +496,7 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
         if let (None, Some(retirement)) = (member.retirement(), then.retirement()) {
             steps.push(Recovery::Retirement(node, retirement.clone()));
         }
-        steps.extend(changed_ban(node, member, then, later));
+        steps.extend(changed_ban(node, (member, now), (then, later)));
     }
 
     // An endpoint is free for another member only after its approval is withdrawn.
@@ -504,11 +505,14 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
 }
 
 /// An operator's ban, or the early end of an exclusion. The ban policy makes its own decisions again.
-fn changed_ban(node: NodeId, member: &Member, then: &Member, later: &State) -> Option<Recovery> {
+fn changed_ban(node: NodeId, (member, now): (&Member, &State), (then, later): (&Member, &State)) -> Option<Recovery> {
     let settled = later.meta.settled;
     if let Some(ban) = then.active_ban(settled).filter(|_| then.profile.decided_by.is_none()) {
         let is_new = (member.hot.standing, member.hot.until) != (then.hot.standing, ban.until);
-        return if is_new { Some(Recovery::Ban(node, ban.until.since(settled), ban.reason.into())) } else { None };
+        // The restored cluster has the backup's length of rounds.
+        let [old_ms, new_ms] = [later, now].map(|state| state.meta.settings.interval_ms);
+        let rounds = rounds_of_same_time(ban.until.since(settled), old_ms, new_ms);
+        return is_new.then(|| Recovery::Ban(node, rounds, ban.reason.into()));
     }
 
     let would_still_last = member.hot.standing.is_excluded() && member.hot.until > settled;

@@ -9,6 +9,7 @@ use axum::extract::State;
 use kernel::base::format::pluralize;
 use kernel::members::labels::table::LabelTable;
 use kernel::{ChangeLogEntry, ChangeSubject, Command, LogIndex, NodeId, Operation, Points};
+use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::list_query;
 use rest::paging::{HISTORY_PAGE, MAX_PAGE_ITEMS, history_links};
@@ -57,6 +58,8 @@ struct Filter {
     words: Vec<String>,
     /// `None` if the query names no node.
     node: Option<NodeFilter>,
+    /// Whether the client may read the [private](ChangeLogEntry::is_private) lines.
+    shows_private: bool,
 }
 
 /// Finds the changes that concern the query's node: those that have a remark about it, or name it.
@@ -164,13 +167,17 @@ impl NodeFilter {
 }
 
 impl Filter {
-    fn new(query: ChangesQuery, node: Option<NodeFilter>) -> Self {
+    fn new(query: ChangesQuery, node: Option<NodeFilter>, caller: Caller) -> Self {
         let search = query.search.as_deref().unwrap_or_default().to_lowercase();
         let words = search.split_whitespace().map(str::to_owned).collect();
-        Self { query, words, node }
+        Self { query, words, node, shows_private: caller.is_operator() }
     }
 
     fn matches_heading(&self, change: &ChangeLogEntry) -> bool {
+        if !self.shows_private && change.is_private() {
+            return false;
+        }
+
         let ChangesQuery { topic, kind, operator, routine, .. } = &self.query;
         if topic.is_none() && kind.is_none() && operator.is_none() && routine.is_none() {
             return true;
@@ -245,10 +252,12 @@ impl Filter {
 /// Lists the changes of the cluster: what changed, who changed it, when and why.
 ///
 /// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 10,000 changes
-/// at most, so a page can be short or empty although the list continues.
+/// at most, so a page can be short or empty although the list continues. Only operators get the changes of operators
+/// and of join tokens.
 #[utoipa::path(get, path = "/v1/changes", tag = "read", params(ChangesQuery), responses((status = 200, body = Changes)))]
 pub async fn changes(
     State(app): State<App>,
+    caller: Caller,
     QueryParams(query): QueryParams<ChangesQuery>,
 ) -> Result<ReadResponse<Changes>, Problem> {
     check_word("topic", query.topic.as_deref(), &CHANGE_TOPICS)?;
@@ -266,7 +275,7 @@ pub async fn changes(
         freshness,
         move |store| {
             let node = node.map(|given| part.group.read(|state| NodeFilter::new(given, state)));
-            let filter = Filter::new(query, node);
+            let filter = Filter::new(query, node, caller);
             let page = read_page(&part, &filter, seek, limit)?;
             Ok((page, store.changes_since()?))
         },

@@ -6,7 +6,7 @@ use api::action::{Action, ActionKind, Machine};
 use api::kinds::AdviceCause;
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use api::view::{Cause, CauseKind, NodeWarning};
+use api::view::{Cause, CauseKind, NodeWarning, namesake_cure};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::round::facts::{Condition, Observation};
@@ -99,6 +99,13 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
 
 /// The advice for a follower that is neither retired nor expelled.
 fn for_follower(explanation: &Explanation, background: &Background) -> Vec<Advice> {
+    // All other advice is about a node that should run, and this one probably does.
+    if let Some(namesake) = background.namesake {
+        let other = asking(ActionKind::Explain.of([namesake]), explanation);
+        let advice = step(AdviceCause::Left, namesake_cure(namesake), other);
+        return operators_decision(explanation).into_iter().chain([advice]).collect();
+    }
+
     let mut all = Vec::from_iter(for_cause(explanation, background));
 
     let is_in_maintenance = background.latest.condition == Condition::Maintenance;
@@ -146,7 +153,7 @@ pub(super) fn partial_failure(explanation: &Explanation, background: &Background
 /// Follows the advice to run the node. The supers cannot tell a stopped node from one that runs with a wrong config, or
 /// with a new key.
 fn if_running(background: &Background) -> Advice {
-    if background.has_namesake {
+    if background.has_later_namesake {
         let text = "A later node has the same name. If that is this one, it has lost its key: put its old `node.key` back, \
                     and restart it. The points stay with the old key.";
         return step(AdviceCause::Left, text, None);

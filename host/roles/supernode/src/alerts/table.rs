@@ -72,6 +72,7 @@ fn answers(code: AlertCode, health: &Health, attention: &Attention) -> Answers<A
         ValidatorsMissing => word(validators::missing(health)),
         ValidatorUnreachable => word(validators::unreachable(health)),
         ValidatorFileGone => word(validators::file_gone(health)),
+        ValidatorClockOff => word(validators::clock_off(health)),
         BatchStuck => word(validators::batch_stuck(health, attention)),
         ValidatorDiskLow => word(validators::low_disks(health)),
         RecordsFewCopies => word(health.copies.few_copies(health.leads)),

@@ -25,6 +25,7 @@ use kernel::settlement::deductions::LargeDeductions;
 use kernel::signed_requests::forgery::Forgery;
 use kernel::supers::restore::report::RestoreReport;
 use kernel::time::Jump;
+use kernel::time::clock::OwnClock;
 use kernel::time::clock::{Clock, StateTime};
 use kernel::{ClusterId, Digest, Genesis, LogIndex, Seat, Settings, Term, testing};
 use net::listen::certificate::Certificate;
@@ -398,6 +399,11 @@ impl Scene {
                 connected_for,
                 is_file_gone: has_reported.then_some(has(AlertCode::ValidatorFileGone)),
                 cannot_write: false,
+                clock: match (has_reported, has(AlertCode::ValidatorClockOff)) {
+                    (false, _) => OwnClock::Unknown,
+                    (true, false) => OwnClock::Right,
+                    (true, true) => OwnClock::Off(300_000),
+                },
                 unreachable: has_reported.then(|| unreachable.into_iter().collect()),
             };
             self.process.connected.insert(node, self_checks);
@@ -487,6 +493,7 @@ impl Scene {
             AlertCode::ValidatorsMissing
             | AlertCode::ValidatorUnreachable
             | AlertCode::ValidatorFileGone
+            | AlertCode::ValidatorClockOff
             | AlertCode::ValidatorDiskLow
             | AlertCode::RecordsFewCopies
             | AlertCode::BatchStuck

@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::view::AlertCode;
 use kernel::records::copies::Copies;
 use kernel::records::validators::Validator;
+use kernel::time::clock::OwnClock;
 use kernel::{NodeId, State, Term};
 
 use super::copies::CopiesHealth;
@@ -193,6 +194,27 @@ pub(super) fn file_gone(health: &Health) -> Answers<GoneRecords<'_>> {
     all
 }
 
+/// The clock of this validator differs from the cluster's time.
+pub(super) struct WrongValidatorClock<'a> {
+    pub validator: &'a Validator,
+    /// Positive if the clock is ahead.
+    pub off_ms: i64,
+}
+
+pub(super) fn clock_off(health: &Health) -> Answers<WrongValidatorClock<'_>> {
+    let mut all = Answers::default();
+    for (validator, checks) in &health.self_checks {
+        let answer = match checks.as_ref().map(|checks| checks.clock) {
+            Some(OwnClock::Off(off_ms)) => Answer::Present(WrongValidatorClock { validator, off_ms }),
+            Some(OwnClock::Right) => Answer::Absent,
+            // A validator of an earlier release never reports its clock.
+            Some(OwnClock::Unknown) | None => Answer::absent_if(has_run_for(checks.as_ref(), CHECKED_WITHIN)),
+        };
+        all.add_node(validator.node, validator.display_name(), answer);
+    }
+    all
+}
+
 /// The names of the validators that need more disk space.
 pub(super) struct LowDisks<'a>(pub &'a [String]);
 
@@ -261,6 +283,7 @@ mod tests {
             connected_for: Duration::from_secs(seconds),
             is_file_gone: Some(false),
             cannot_write: false,
+            clock: OwnClock::Right,
             unreachable: Some(peers.iter().map(|peer| NodeId([*peer; 32])).collect()),
         });
         (row, checks)

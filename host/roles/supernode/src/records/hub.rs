@@ -302,6 +302,7 @@ impl Hub {
             FromValidator::FileGone(is_gone) => self.update_self_checks(node, |it| it.is_file_gone = Some(is_gone)),
             FromValidator::CannotWrite(cannot) => self.update_self_checks(node, |it| it.cannot_write = cannot),
             FromValidator::Unreachable(peers) => self.update_self_checks(node, |it| it.unreachable = Some(peers)),
+            FromValidator::Clock(clock_ms) => self.compare_clock(node, clock_ms),
             FromValidator::Alive => {
                 let out = self.attached().get(&node).map(|stream| stream.out.clone());
                 if let Some(out) = out {

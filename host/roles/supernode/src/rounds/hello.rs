@@ -18,6 +18,7 @@ use crate::rounds::main_loop::{Supernode, TaskResult};
 /// What a super needs to answer hellos.
 pub(super) struct Reception {
     pub(super) max_followers: usize,
+    advertises_loopback: bool,
     cores: u64,
     /// Number of members that are banned or outdated, as of the last settlement.
     pub(super) excluded_members: u64,
@@ -36,9 +37,10 @@ struct WaitingHello {
 }
 
 impl Reception {
-    pub(super) fn new(max_followers: usize, refused_members: RefusedMembers) -> Self {
+    pub(super) fn new(max_followers: usize, advertises_loopback: bool, refused_members: RefusedMembers) -> Self {
         Self {
             max_followers,
+            advertises_loopback,
             cores: std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64),
             excluded_members: 0,
             refused_when_full: 0,
@@ -323,6 +325,7 @@ impl Supernode {
             source_port: attach.source_port,
             port_taken: self.followers.is_port_taken(&attach.node, attach.ip, attach.source_port),
             busy_ms: self.load().has_too_many_joins().then(|| self.spread_ms()),
+            advertises_loopback: self.reception.advertises_loopback,
         }
     }
 

@@ -107,6 +107,8 @@ pub struct SupernodeContext {
     pub super_messages: mpsc::Receiver<RoundMessage>,
     /// The URL that welcomes announce.
     pub public_url: Option<String>,
+    /// See [`SuperPart::advertises_loopback`](crate::SuperPart::advertises_loopback).
+    pub advertises_loopback: bool,
     /// All tasks of this node.
     pub tasks: Tasks,
 }
@@ -216,7 +218,7 @@ impl Supernode {
             observer,
             leading: Leading::default(),
             followers: FollowerLinks::new(context.streams),
-            reception: Reception::new(context.max_followers, context.refused_members),
+            reception: Reception::new(context.max_followers, context.advertises_loopback, context.refused_members),
             updates,
             accepted_versions,
         }

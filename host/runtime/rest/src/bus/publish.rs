@@ -18,7 +18,7 @@ use kernel::{
 };
 use wire::message::FollowerStatus;
 
-use super::Events;
+use super::{Audience, Events};
 
 impl Events {
     /// Publishes an event of the cluster, unless the stream reports the same change in another event.
@@ -89,7 +89,8 @@ impl Events {
                 let context = view::ChangeContext::read(std::slice::from_ref(change), state);
                 let entry = change.clone();
                 let write = move || view::to_json_text(&view::ChangeView::of(&entry, &context));
-                self.publish_lazily(kind_of(change), change.now_ms, Box::new(write));
+                let audience = if change.is_private() { Audience::Operators } else { Audience::Visitors };
+                self.publish_lazily(kind_of(change), audience, change.now_ms, Box::new(write));
             }
             ClusterEvent::Owner { node, now_ms, change } => {
                 let event = view::OwnerEvent::of(node, *now_ms, change, state);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::{Event, EventId, EventKind, Events, Inner};
+use super::{Audience, Event, EventId, EventKind, Events, Inner};
 
 /// The position at which a subscription starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,11 +33,23 @@ pub struct Gap {
     pub missed: Option<u64>,
 }
 
+/// The events that a reader wants, and may read.
+struct Selection {
+    /// In ascending order.
+    kinds: Vec<EventKind>,
+    audience: Audience,
+}
+
+impl Selection {
+    fn has(&self, event: &Event) -> bool {
+        event.audience <= self.audience && self.kinds.contains(&event.kind)
+    }
+}
+
 /// A reader's position in the events.
 pub struct Subscription {
     events: Events,
-    /// The kinds that the reader wants, in ascending order.
-    kinds: Vec<EventKind>,
+    selection: Selection,
     /// Number of the last event that was returned or skipped.
     number: u64,
     /// Whether the reader named an event that this run of the node does not know.
@@ -54,10 +66,11 @@ impl fmt::Debug for Subscription {
 
 impl Events {
     /// Subscribes to events of these kinds. `None` if the node is stopping.
-    pub fn subscribe(&self, start: Start, kinds: &[EventKind]) -> Option<Subscription> {
+    pub fn subscribe(&self, start: Start, kinds: &[EventKind], audience: Audience) -> Option<Subscription> {
         let mut kinds = kinds.to_vec();
         kinds.sort_unstable();
         kinds.dedup();
+        let selection = Selection { kinds, audience };
 
         let inner = self.lock();
         let last = inner.last.as_ref()?.subscribe();
@@ -66,12 +79,12 @@ impl Events {
             Start::After(id) if id.run == self.run && id.number <= inner.number => (id.number, false),
             Start::After(_) => (inner.number, true),
             Start::Recent(count) => {
-                let wanted = inner.stored.iter().rev().filter(|event| kinds.contains(&event.kind));
+                let wanted = inner.stored.iter().rev().filter(|event| selection.has(event));
                 (wanted.take(count).last().map_or(inner.number, |event| event.id.number - 1), false)
             }
         };
 
-        Some(Subscription { events: self.clone(), kinds, number, is_lost, last })
+        Some(Subscription { events: self.clone(), selection, number, is_lost, last })
     }
 }
 
@@ -86,7 +99,7 @@ impl Subscription {
         if std::mem::take(&mut self.is_lost) {
             return Some(Gap { missed: None });
         }
-        self.events.lock().skip_gap(&mut self.number, &self.kinds)
+        self.events.lock().skip_gap(&mut self.number, &self.selection.kinds)
     }
 
     /// The next update, if there is one already.
@@ -94,7 +107,7 @@ impl Subscription {
         if self.is_lost {
             return self.skip_gap().map(Update::Gap);
         }
-        self.events.lock().next(&mut self.number, &self.kinds)
+        self.events.lock().next(&mut self.number, &self.selection)
     }
 
     /// Waits for the next update. `None` when the node stops. If this future is dropped, no update is lost.
@@ -130,12 +143,12 @@ impl Inner {
     }
 
     /// The next update after `number`, which moves to it, or to the last event if there is no update.
-    fn next(&self, number: &mut u64, kinds: &[EventKind]) -> Option<Update> {
-        if let Some(gap) = self.skip_gap(number, kinds) {
+    fn next(&self, number: &mut u64, selection: &Selection) -> Option<Update> {
+        if let Some(gap) = self.skip_gap(number, &selection.kinds) {
             return Some(Update::Gap(gap));
         }
         let first = self.stored.partition_point(|event| event.id.number <= *number);
-        let next = self.stored.range(first..).find(|event| kinds.contains(&event.kind));
+        let next = self.stored.range(first..).find(|event| selection.has(event));
         *number = next.map_or(self.number, |event| event.id.number);
         next.map(|event| Update::Event(Arc::clone(event)))
     }
@@ -166,7 +179,7 @@ mod tests {
 
     /// The numbers of all updates that are there already; 0 for a gap.
     fn numbers(events: &Events, start: Start, kinds: &[EventKind]) -> Vec<u64> {
-        let mut subscription = events.subscribe(start, kinds).unwrap();
+        let mut subscription = events.subscribe(start, kinds, Audience::Visitors).unwrap();
         let updates = std::iter::from_fn(|| subscription.try_next());
         updates.map(|update| if let Update::Event(event) = update { event.id.number } else { 0 }).collect()
     }
@@ -178,8 +191,8 @@ mod tests {
     #[tokio::test]
     async fn events_that_were_never_published_are_a_gap_for_every_reader() {
         let events = filled(2);
-        let mut reader = events.subscribe(Start::Now, BANS).unwrap();
-        let mut reader_of_all = events.subscribe(Start::Now, ALL).unwrap();
+        let mut reader = events.subscribe(Start::Now, BANS, Audience::Visitors).unwrap();
+        let mut reader_of_all = events.subscribe(Start::Now, ALL, Audience::Visitors).unwrap();
         events.report_lost();
         assert_eq!(reader.next().await, Some(GAP));
         assert_eq!(reader_of_all.next().await, Some(GAP));
@@ -198,18 +211,18 @@ mod tests {
         assert!(numbers(&events, Start::Now, ALL).is_empty());
         // The position of a reader that has received nothing yet.
         assert_eq!(numbers(&events, after("7-0"), ALL), [1, 2, 3, 4, 5]);
-        assert_eq!(filled(0).subscribe(Start::Now, ALL).unwrap().position().to_string(), "7-0");
+        assert_eq!(filled(0).subscribe(Start::Now, ALL, Audience::Visitors).unwrap().position().to_string(), "7-0");
     }
 
     #[test]
     fn a_reader_of_another_run_or_of_a_dropped_event_must_read_the_state_again() {
         let events = filled(STORED_EVENTS + 10);
         for unknown in ["6-3", "7-999999"] {
-            let mut reader = events.subscribe(after(unknown), ALL).unwrap();
+            let mut reader = events.subscribe(after(unknown), ALL, Audience::Visitors).unwrap();
             assert_eq!((reader.try_next(), reader.try_next()), (Some(GAP), None), "{unknown}");
         }
 
-        let mut too_old = events.subscribe(after("7-4"), ALL).unwrap();
+        let mut too_old = events.subscribe(after("7-4"), ALL, Audience::Visitors).unwrap();
         assert_eq!(too_old.try_next(), Some(Update::Gap(Gap { missed: Some(6) })));
         assert_eq!(too_old.position().number, 10);
         assert!(matches!(too_old.try_next(), Some(Update::Event(event)) if event.id.number == 11));
@@ -222,7 +235,7 @@ mod tests {
     fn a_reader_misses_only_events_of_its_kinds() {
         let events = filled(1);
         publish(&events, EventKind::Ban, 1);
-        let mut reader = events.subscribe(after("7-2"), BANS).unwrap();
+        let mut reader = events.subscribe(after("7-2"), BANS, Audience::Visitors).unwrap();
         publish(&events, EventKind::Leader, STORED_EVENTS * 2);
 
         // The ban is no longer stored. Only a reader that did not receive it has missed something.
@@ -251,13 +264,13 @@ mod tests {
         assert!(numbers(&events, Start::Recent(2), &[EventKind::Claim]).is_empty());
 
         events.close();
-        assert!(events.subscribe(Start::Recent(2), ALL).is_none());
+        assert!(events.subscribe(Start::Recent(2), ALL, Audience::Visitors).is_none());
     }
 
     #[tokio::test]
     async fn live_events_follow_the_stored_ones_and_end_when_the_node_stops() {
         let events = filled(2);
-        let mut reader = events.subscribe(after("7-1"), ALL).unwrap();
+        let mut reader = events.subscribe(after("7-1"), ALL, Audience::Visitors).unwrap();
         let stopped = events.closed().unwrap();
         publish(&events, EventKind::Leader, 1);
         events.close();
@@ -275,7 +288,7 @@ mod tests {
     #[tokio::test]
     async fn a_waiting_reader_gets_the_next_event_of_its_kinds() {
         let events = filled(2);
-        let mut reader = events.subscribe(Start::Now, BANS).unwrap();
+        let mut reader = events.subscribe(Start::Now, BANS, Audience::Visitors).unwrap();
         let publishing = async {
             tokio::task::yield_now().await;
             publish(&events, EventKind::Leader, 1);

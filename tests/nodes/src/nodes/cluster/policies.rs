@@ -225,7 +225,7 @@ async fn a_policy_that_is_slow_on_the_leader_is_neutral_there_and_stays_active()
 
     let (at, _) = cluster.leading().await;
     let context = cluster.supers[at].node().context().clone();
-    let mut events = context.events.subscribe(Start::Now, &EventKind::ALL).unwrap();
+    let mut events = context.events.subscribe(Start::Now, &EventKind::ALL, Audience::Operators).unwrap();
     let (slow, from) = activate_misbehaving(&cluster, "slow").await;
     // Not earlier, because the other policies can miss this limit too.
     context.part::<SuperPart>().unwrap().policies.set_deadline_ms(1);

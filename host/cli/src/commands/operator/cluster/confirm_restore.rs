@@ -40,7 +40,7 @@ const MERGE_ADVICE: &str = "the restore has merged two histories. If a payout is
   pingward cluster confirm-restore --dry-run --config super-1/node.toml
   pingward cluster confirm-restore --config super-1/node.toml")]
 pub struct ConfirmRestore {
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "confirmed by hand")]
     reason: String,
     /// Only show the whole list; this also works after the confirmation

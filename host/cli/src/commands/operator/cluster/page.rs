@@ -40,7 +40,7 @@ pub struct Page {
     /// Link to your project's site from every screen
     #[arg(long, value_name = "URL")]
     link: Option<String>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
     #[command(flatten)]

@@ -40,7 +40,7 @@ pub struct Set {
     /// The new value: as in the config file, or with a unit such as 1h, 30% or 64MiB. A duration is rounded up to
     /// whole rounds
     value: Option<String>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "set by hand")]
     reason: String,
     #[command(flatten)]
@@ -128,7 +128,8 @@ fn admission_text(settings: &Settings) -> String {
         AdmissionMode::Open => "any key can join, unless it was expelled or replaced".into(),
         AdmissionMode::Local => {
             format!(
-                "the present nodes stay, and a new follower on another machine needs an invitation or an admission\n{HOW}"
+                "the present nodes stay, and a new follower needs an invitation or an admission, unless it connects over \
+                 loopback to a super that advertises a loopback address\n{HOW}"
             )
         }
         AdmissionMode::Invited => {

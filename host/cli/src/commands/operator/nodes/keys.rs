@@ -28,7 +28,7 @@ pub struct Admit {
     key: NodeId,
     #[command(flatten)]
     terms: TermsOptions,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "admitted by hand")]
     reason: String,
     #[command(flatten)]
@@ -63,7 +63,7 @@ impl Admit {
 pub struct Expel {
     /// The key; for a node that has joined, also at least 8 digits of it, or its name
     key: String,
-    /// Reason, stored in the change log and shown to the node's owner
+    /// Reason, stored in the change log and shown to the node's owner; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]

@@ -70,7 +70,7 @@ pub struct SyncList {
     /// Show all changes, and make none
     #[arg(long)]
     dry_run: bool,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "synced from a file")]
     reason: String,
     #[command(flatten)]
@@ -157,7 +157,7 @@ impl SyncList {
             return Ok(BTreeSet::new());
         }
 
-        let Lists { lists, mut policy_label_keys } = api.read("/v1/lists").await?;
+        let Lists { lists, mut policy_label_keys, .. } = api.read("/v1/lists").await?;
         // The weight is always chosen. Here it means that the list has weights, which an empty column must not remove.
         policy_label_keys.remove(WEIGHT);
         let present = lists.into_iter().filter(|list| list.name == self.list).flat_map(|list| list.label_keys);

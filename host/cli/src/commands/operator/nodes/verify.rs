@@ -48,7 +48,7 @@ pub struct VerifyOwner {
     /// The public key that the owner has sent you; the command refuses any other
     #[arg(long, value_name = "KEY", value_parser = public_key)]
     owner: Option<NodeId>,
-    /// Reason, stored in the change log; the default names the URL of the file
+    /// Reason, stored in the change log, which anybody can read; the default names the URL of the file
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     #[command(flatten)]

@@ -6,7 +6,7 @@ use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, 
 use clap::{ArgGroup, Args};
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use commands::options::confirm::ConfirmOptions;
+use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::options::values::time_text;
@@ -18,8 +18,8 @@ use kernel::points::payout::PayoutError;
 use serde_json::Value;
 
 use super::{
-    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, rows_text,
-    terms_pairs, warnings_text,
+    PREVIEW_ROWS, ROUTE, addresses_missing, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable,
+    row_name, rows_text, terms_pairs, warnings_text,
 };
 
 /// How often a command that asks nobody starts again because its preview is outdated.
@@ -31,6 +31,9 @@ const ALL_ROWS: &str = "; --all-rows shows them";
 ///
 /// Each node with a payout address gets a row. The command shows a preview first, and closes nothing if a row changes
 /// before you answer. You can safely repeat the command: a name is closed only once.
+///
+/// While points wait for an address, --budget is refused, because it would go to the other nodes alone. The error names
+/// the --rate that covers all points.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("price").args(["rate", "budget"]).requires("decimals"), after_help = "Examples:
   pingward payout close 2027-01 --after none --until 2027-01 --rate 0.002 --decimals 2
@@ -61,7 +64,7 @@ pub struct Close {
     /// The nodes of an address with fewer points keep them for a later payout, unless one of them has left
     #[arg(long, value_name = "POINTS", value_parser = clap::value_parser!(i64).range(0..))]
     minimum: Option<i64>,
-    /// Reason for the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     /// Only show the preview
@@ -71,7 +74,7 @@ pub struct Close {
     #[arg(long)]
     all_rows: bool,
     #[command(flatten)]
-    confirm: ConfirmOptions,
+    accept: AcceptOptions,
     #[command(flatten)]
     connection: ConnectionOptions,
 }
@@ -79,7 +82,7 @@ pub struct Close {
 impl Close {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
-        let mut retries = if self.confirm.is_asking() { 0 } else { RETRIES };
+        let mut retries = if self.accept.confirm().is_asking() { 0 } else { RETRIES };
         let answer = loop {
             match self.preview_and_close(&api).await {
                 Err(failure) if failure.has_code(Code::Changed) && retries > 0 => retries -= 1,
@@ -105,7 +108,7 @@ impl Close {
     fn ask_for_last_payout(&self) -> Result<String, Failure> {
         let code = Code::AfterMissing;
         let missing = Failure::usage(PayoutError::AfterMissing.to_string(), code.hint().to_string()).with_code(code);
-        if !self.confirm.is_asking() {
+        if !self.accept.confirm().is_asking() {
             return Err(missing);
         }
 
@@ -127,6 +130,7 @@ impl Close {
             tz: self.zone()?,
             rate: self.rate.clone(),
             budget: self.budget.clone(),
+            accept_warnings: false,
             decimals: self.decimals,
             preview_digest: None,
             dry_run: true,
@@ -146,15 +150,23 @@ impl Close {
             && let Some(zone) = &body.tz
         {
             let text = format!("the period ends at midnight in {zone}, this machine's time zone; --tz names another");
-            self.confirm.preview(self.connection.output, &sentence(&text, 0))?;
+            self.accept.confirm().preview(self.connection.output, &sentence(&text, 0))?;
         }
         let preview = match preview {
             Some(preview) if !self.dry_run => preview,
             Some(_) | None => return Ok(answer),
         };
 
-        self.confirm.preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
-        self.confirm.ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
+        self.accept
+            .confirm()
+            .preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
+        if let Some(rate) = &preview.covering_rate {
+            if !self.accept.accepts_concerns() {
+                return Err(addresses_missing(preview.without_address.points, rate));
+            }
+            body.accept_warnings = true;
+        }
+        self.accept.confirm().ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
 
         let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };
         api.send(Method::POST, ROUTE, &body).await.map_err(|failure| {

@@ -63,6 +63,9 @@ pub struct Export {
     /// For a payout without a price: divide this amount, such as 5000 or 0.25, in proportion to the points
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
+    /// Divide --budget although the payout has left points waiting for an address
+    #[arg(long, requires = "budget")]
+    accept_warnings: bool,
     /// The decimals of the currency, which --rate and --budget need: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
     decimals: Option<u8>,
@@ -153,6 +156,7 @@ impl Export {
         let mut payouts = if self.cumulative { rows::earlier(&api, &payout).await? } else { Vec::new() };
         payouts.push(payout.clone());
         let prices = self.prices(&payouts)?;
+        self.check_budget(&payout, prices.each.last().and_then(Option::as_ref))?;
 
         let mut sheet = Sheet::new(prices.decimals);
         let mut add = |rows: &rows::Rows, price: Option<&Price>| {

@@ -19,14 +19,18 @@ use super::{PREVIEW_ROWS, ROUTE, first_rows_text, payout_name, points_to_nodes, 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward payout return 2027-01 account-7 --reason \"the account is closed\"
-  pingward payout return 2027-01 --dry-run")]
+  pingward payout return 2027-01 --all --dry-run")]
 pub struct Return {
     /// The payout's name
     #[arg(value_parser = payout_name)]
     name: String,
-    /// Return only the rows with this payout address; the default is all rows
+    /// Return the rows with this payout address
+    #[arg(required_unless_present = "all")]
     address: Option<String>,
-    /// Reason for the change log
+    /// Return all rows
+    #[arg(long, conflicts_with = "address")]
+    all: bool,
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: Option<String>,
     /// Only show the preview

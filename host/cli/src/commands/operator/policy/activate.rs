@@ -85,7 +85,7 @@ pub struct ActivationOptions {
     /// Skip the notice period; all nodes are notified of the emergency
     #[arg(long)]
     emergency: bool,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "activated by hand")]
     reason: String,
 }

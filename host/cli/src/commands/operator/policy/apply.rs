@@ -63,7 +63,7 @@ pub struct Apply {
     /// Only compare: exit with 1 if the cluster differs from the file
     #[arg(long, conflicts_with_all = ["dry_run", "accept_warnings"])]
     check: bool,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "applied from a file")]
     reason: String,
     #[command(flatten)]

@@ -56,7 +56,7 @@ enum ApproversChange {
 #[command(after_help = "Example:
   pingward policy approvers reset --reason \"keys lost\" --config super-1/node.toml")]
 struct Reset {
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason)]
     reason: String,
     #[command(flatten)]
@@ -96,7 +96,7 @@ struct Signatures {
     /// The number of the new list, for signing without a connection; `pingward policy approvers` shows it
     #[arg(long, value_name = "N")]
     next_version: Option<u64>,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "set by hand", conflicts_with = "sign_only")]
     reason: String,
     #[command(flatten)]

@@ -34,7 +34,7 @@ pub struct ShadowPolicy {
     /// End the slot's shadow
     #[arg(long)]
     end: bool,
-    /// Reason, stored in the change log
+    /// Reason for the change log; anybody can read it
     #[arg(long, value_parser = reason, default_value = "by hand")]
     reason: String,
     #[command(flatten)]

@@ -30,6 +30,8 @@ pub struct LabelFile {
     /// The line of each row, from 1. In JSON, it is the number of the object.
     pub lines: Vec<usize>,
     pub skipped: SkippedLines,
+    /// The keys of the columns that do not become labels.
+    pub left_out: Vec<String>,
 }
 
 struct Row {
@@ -62,10 +64,6 @@ impl LabelFile {
         };
 
         file.keys = keys.into_iter().filter(|key| key != NODE).collect();
-        for key in &file.keys {
-            check_column(key, &rows)?;
-        }
-
         for Row { line, mut cells } in rows {
             let node = cells.remove(NODE).unwrap_or_default();
             let labels = cells.into_iter().map(|(key, cell)| {
@@ -76,6 +74,29 @@ impl LabelFile {
             file.lines.push(line);
         }
         Ok(file)
+    }
+
+    /// Keeps only the columns with these keys, and checks that they can be labels.
+    pub(super) fn keep_columns(&mut self, keys: &BTreeSet<String>) -> Result<(), Failure> {
+        self.left_out = self.keys.extract_if(.., |key| !keys.contains(key)).collect();
+        for row in &mut self.rows {
+            row.labels.retain(|key, _| keys.contains(key));
+        }
+        self.keys.iter().try_for_each(|key| self.check_column(key))
+    }
+
+    fn check_column(&self, key: &str) -> Result<(), Failure> {
+        let column = format!("the column `{}`", plain::shortened(key, 40));
+        check_key(key).map_err(|error| Failure::new(format!("{column}: {error}"), "rename it"))?;
+
+        let mut cells = self.rows.iter().map(|row| row.labels.get(key)).zip(&self.lines);
+        match cells.find(|(cell, _)| matches!(cell, Some(Some(LabelValue::Text(text))) if has_mail_address(text))) {
+            Some((_, line)) => Err(Failure::new(
+                format!("{column} has an e-mail address in line {line}, and labels are public"),
+                "delete the column",
+            )),
+            None => Ok(()),
+        }
     }
 }
 
@@ -156,19 +177,6 @@ fn json_row(number: usize, object: &JsonObject<'_>) -> Result<Row, Failure> {
     }
 }
 
-fn check_column(key: &str, rows: &[Row]) -> Result<(), Failure> {
-    let column = format!("the column `{}`", plain::shortened(key, 40));
-    check_key(key).map_err(|error| Failure::new(format!("{column}: {error}"), "rename it"))?;
-
-    match rows.iter().find(|row| row.cells.get(key).is_some_and(|cell| has_mail_address(cell))) {
-        Some(Row { line, .. }) => Err(Failure::new(
-            format!("{column} has an e-mail address in line {line}, and labels are public"),
-            "delete the column",
-        )),
-        None => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -237,7 +245,8 @@ mod tests {
             (r#"{"node": "a", "bytes": 1, "Bytes": 2}"#, "two spellings"),
             (r#"{"a": 5}"#, "object 1 needs a field `node`"),
         ] {
-            let failure = LabelFile::parse(text).unwrap_err();
+            let all = |mut file: LabelFile| file.keep_columns(&file.keys.iter().cloned().collect());
+            let failure = LabelFile::parse(text).and_then(all).unwrap_err();
             assert!(failure.message.contains(message), "{}", failure.message);
         }
     }

@@ -1,11 +1,12 @@
 //! `pingward nodes set --from`: sets the labels of many nodes in one decision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use api::view::{LabelChangeView, LabelTableBody, LabelsSet};
+use api::view::{LabelChangeView, LabelTableBody, LabelsSet, Lists};
 use clap::Args;
 use http::Method;
+use kernel::base::plain;
 use kernel::members::labels::WEIGHT;
 use serde_json::{Value, json};
 
@@ -15,11 +16,14 @@ use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::skipped_lines::SkippedLines;
-use crate::spreadsheet::ambiguous_weight;
+use crate::spreadsheet::{ambiguous_weight, key};
 use crate::text::{Columns, NONE, field, pluralize, sentence, short};
 
 /// Most nodes in a preview. A dry run shows all.
 const SHOWN_CHANGES: usize = 10;
+/// Most columns that a message names, and the longest name.
+const NAMED_COLUMNS: usize = 20;
+const NAME_BYTES: usize = 40;
 
 #[derive(Debug, Args)]
 pub struct TableOptions {
@@ -27,6 +31,9 @@ pub struct TableOptions {
     #[arg(long, value_name = "FILE|-", group = "change")]
     #[arg(conflicts_with_all = ["node", "class", "endpoint", "endpoint_name", "labels", "removed_labels"])]
     pub from: Option<PathBuf>,
+    /// With --from: make these columns public labels, also if no node has them and no policy reads them
+    #[arg(long = "labels", value_name = "KEY,...", value_delimiter = ',', conflicts_with = "node")]
+    columns: Vec<String>,
     /// Also remove the file's labels from the nodes that have no row in it; a file with only a header removes them from all
     #[arg(long, conflicts_with = "node")]
     remove_others: bool,
@@ -41,6 +48,8 @@ pub struct TableOptions {
 struct Outcome {
     set: LabelsSet,
     skipped: SkippedLines,
+    /// See [`LabelFile::left_out`].
+    left_out: Vec<String>,
     json: Value,
 }
 
@@ -53,6 +62,8 @@ impl TableOptions {
     ) -> Result<(), Failure> {
         let api = connection.operator_api()?;
         let output = connection.output;
+        self.choose_columns(&api, &mut file).await?;
+
         let rows = std::mem::take(&mut file.rows);
         let keys = if rows.is_empty() { file.keys.clone() } else { Vec::new() };
         let remove_others = self.remove_others;
@@ -73,6 +84,28 @@ impl TableOptions {
         let done = send(&api, &body, &file).await?;
         output.print(&done.json, |_| summary(&done.set))?;
         check_complete(&done)
+    }
+
+    /// Labels are public, so a column that a file gains must not become one unasked.
+    async fn choose_columns(&self, api: &ApiClient, file: &mut LabelFile) -> Result<(), Failure> {
+        let mut chosen: BTreeSet<String> = self.columns.iter().map(|name| key(name)).collect();
+        // A list in JSON without objects names no column. The super says what to send instead.
+        if let Some(missing) = chosen.iter().find(|key| !file.keys.is_empty() && !file.keys.contains(key)) {
+            let message = format!("--labels: the file has no column `{}`", plain::shortened(missing, NAME_BYTES));
+            return Err(Failure::new(message, format!("nothing was changed; it has {}", column_names(&file.keys))));
+        }
+
+        if !file.keys.iter().all(|key| chosen.contains(key)) {
+            let Lists { lists, policy_label_keys, operator_label_keys } = api.read("/v1/lists").await?;
+            chosen.extend(lists.into_iter().flat_map(|list| list.label_keys));
+            chosen.extend(policy_label_keys.into_iter().chain(operator_label_keys));
+        }
+
+        file.keep_columns(&chosen)?;
+        if file.keys.is_empty() && !file.left_out.is_empty() {
+            return Err(unknown_columns(&file.left_out, "nothing was changed"));
+        }
+        Ok(())
     }
 }
 
@@ -98,15 +131,29 @@ async fn send(api: &ApiClient, body: &LabelTableBody, file: &LabelFile) -> Resul
 
     if let Some(fields) = json.as_object_mut() {
         fields.insert("skipped".into(), skipped.json());
+        fields.insert("left_out_columns".into(), file.left_out.clone().into());
         fields.insert("notes".into(), set.notes.clone().into());
     }
-    Ok(Outcome { set, skipped, json })
+    Ok(Outcome { set, skipped, left_out: file.left_out.clone(), json })
 }
 
-/// Fails if a row has not applied, so that a timer reports it.
-fn check_complete(Outcome { set, skipped, .. }: &Outcome) -> Result<(), Failure> {
+fn column_names(keys: &[String]) -> String {
+    let names: Vec<_> =
+        keys.iter().take(NAMED_COLUMNS).map(|key| format!("`{}`", plain::shortened(key, NAME_BYTES))).collect();
+    names.join(", ") + if keys.len() > NAMED_COLUMNS { " and more" } else { "" }
+}
+
+fn unknown_columns(keys: &[String], effect: &str) -> Failure {
+    Failure::new(
+        format!("left out {}: no node has such a label, and no active policy reads it; {effect}", column_names(keys)),
+        "labels are public: name a column in --labels to publish it, or delete it from the file",
+    )
+}
+
+/// Fails if a row or a column has not applied, so that a timer reports it.
+fn check_complete(Outcome { set, skipped, left_out, .. }: &Outcome) -> Result<(), Failure> {
     if skipped.is_empty() {
-        return Ok(());
+        return if left_out.is_empty() { Ok(()) } else { Err(unknown_columns(left_out, "the other columns apply")) };
     }
 
     let message = if set.refused {
@@ -117,7 +164,7 @@ fn check_complete(Outcome { set, skipped, .. }: &Outcome) -> Result<(), Failure>
     Err(Failure::new(message, "correct or remove these rows"))
 }
 
-fn preview_text(Outcome { set, skipped, .. }: &Outcome, limit: usize) -> String {
+fn preview_text(Outcome { set, skipped, left_out, .. }: &Outcome, limit: usize) -> String {
     let mut changes: Vec<&LabelChangeView> = set.changes.iter().collect();
     changes.sort_by_key(|change| &change.name);
     let mut columns = Columns::new(&["name", "key", "change"]);
@@ -130,6 +177,9 @@ fn preview_text(Outcome { set, skipped, .. }: &Outcome, limit: usize) -> String 
         text += &format!("and {} more, which --dry-run shows\n", changes.len() - limit);
     }
     text += &skipped.text();
+    if !left_out.is_empty() {
+        text += &sentence(&format!("columns that are left out: {}", column_names(left_out)), 2);
+    }
 
     text.extend(set.notes.iter().map(|note| sentence(&format!("note: {note}"), 2)));
     if set.others > 0 {

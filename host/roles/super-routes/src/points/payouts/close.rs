@@ -33,7 +33,7 @@ use crate::response::ChangeResponse;
     responses((status = 201, body = PayoutAnswer, description = "This request has closed the payout"),
         (status = 200, body = PayoutAnswer, description = "It was closed before, or this is a dry run"),
         (status = 400, description = "after_missing"),
-        (status = 409, description = "after_outdated, after_unknown, bad_cut_off, other_terms"), (status = 412, description = "changed")))]
+        (status = 409, description = "addresses_missing, after_outdated, after_unknown, bad_cut_off, other_terms"), (status = 412, description = "changed")))]
 pub async fn close(
     by: ChangeAuthor,
     State(app): State<App>,
@@ -64,6 +64,9 @@ pub async fn close(
     if body.dry_run {
         return preview(&app, body, request, later).await;
     }
+    if body.budget.is_some() && !body.accept_warnings {
+        check_budget(&app, request.clone()).await?;
+    }
 
     let reply = propose_operation(&app, by, body.reason, request.into_operation()).await?;
     let Reply::Payout { payout, is_new, .. } = &reply else { return Err(unexpected_reply(&reply)) };
@@ -92,6 +95,18 @@ async fn check_after(app: &App, request: PayoutRequest) -> Result<(), Problem> {
         None => state.check_after(&after),
     });
     Ok(checked.await?.body?)
+}
+
+/// Refuses a budget that would go only to those who have an address already.
+async fn check_budget(app: &App, request: PayoutRequest) -> Result<(), Problem> {
+    let freshness = app.await_linearizable().await?;
+    let plan = app.read_limited(freshness, &app.capacity.lists, move |state| state.plan_payout(&request));
+    let PayoutPlan::New(payout, _) = plan.await?.body? else { return Ok(()) };
+
+    match payout.covering_rate() {
+        Some(rate) => Err(Problem::addresses_missing(payout.without_address.points.0, &rate)),
+        None => Ok(()),
+    }
 }
 
 /// The answer for a name that is closed already; `None` if no payout has the name.

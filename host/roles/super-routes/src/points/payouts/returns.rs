@@ -5,6 +5,7 @@ use api::view::{PayoutView, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
+use kernel::base::plain;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{Payout, PayoutRow, Share};
 use kernel::{Operation, Rejection, Reply};
@@ -102,7 +103,12 @@ async fn unreturned_rows(
 ) -> Result<Vec<(u32, PayoutRow)>, Problem> {
     let mut rows: Vec<_> = (0..u32::MAX).zip(read_all_rows(app, payout).await?).collect();
     if let Some(address) = address {
-        rows.retain(|(_, row)| row.address == address);
+        // People copy addresses from the CSV export, which puts a `'` before some.
+        let is_exact = rows.iter().any(|(_, row)| row.address == address);
+        rows.retain(|(_, row)| match is_exact {
+            true => row.address == address,
+            false => plain::address_for_spreadsheet(row.address.as_str()) == address.as_str(),
+        });
         if rows.is_empty() {
             let detail = format!("the payout {} has no row with the address {address}", payout.name);
             return Err(Problem::new(Code::NotInPayout, detail));

@@ -6,12 +6,13 @@ use api::action::ActionKind::*;
 use api::action::{Action, Machine};
 use api::hint;
 use api::view::{Alert, AlertCode, back_up_first, lost_history_hint, records_file_gone_hint};
-use kernel::base::format::pluralize;
+use kernel::base::format::{format_duration, pluralize};
 
 use super::Wording;
 use crate::alerts::copies::FewCopies;
 use crate::alerts::validators::{
     Absence, GoneRecords, LowDisks, MissingValidators, StuckBatch, UnreachableValidator, UnsignedStatements,
+    WrongValidatorClock,
 };
 use crate::records::hub::stuck_hint;
 
@@ -102,6 +103,23 @@ impl Wording for GoneRecords<'_> {
         let summary =
             format!("the file of records of the validator {name} was deleted or replaced while it runs{effect}");
         AlertCode::ValidatorFileGone.alert(summary, records_file_gone_hint()).label("name", name)
+    }
+}
+
+impl Wording for WrongValidatorClock<'_> {
+    fn alert(&self) -> Alert {
+        let name = self.validator.display_name();
+        let off = format_duration(self.off_ms.unsigned_abs());
+        let direction = if self.off_ms > 0 { "ahead of" } else { "behind" };
+
+        let summary = format!(
+            "the clock of the validator {name} is {off} {direction} the cluster's time, and it signs that time"
+        );
+        let hint = hint![
+            "set that machine's clock, and synchronise it with NTP. If `date -u` shows the right time there, correct the \
+             supers' clocks"
+        ];
+        AlertCode::ValidatorClockOff.alert(summary, hint).label("name", name)
     }
 }
 

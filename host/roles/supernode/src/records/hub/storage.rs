@@ -11,6 +11,7 @@ use kernel::records::copies::{Copies, StorageReport};
 use kernel::records::deletion_log::DeletionLog;
 use kernel::records::past::RecordFacts;
 use kernel::records::set_import::KeyConflict;
+use kernel::time::clock::OwnClock;
 use kernel::{Command, NodeId, State};
 use wire::records::ValidatorHello;
 
@@ -29,6 +30,8 @@ pub struct SelfChecks {
     pub cannot_write: bool,
     /// The other validators that it cannot reach.
     pub unreachable: Option<BTreeSet<NodeId>>,
+    /// How its clock relates to the cluster's time.
+    pub clock: OwnClock,
 }
 
 pub(super) struct ValidatorStorage {
@@ -80,6 +83,12 @@ impl Hub {
         if let Some(storage) = self.inner.storage.lock().get_mut(&node) {
             update(&mut storage.self_checks);
         }
+    }
+
+    /// Compares the time that a validator has just sent with the cluster's, if this super is sure of that.
+    pub(super) fn compare_clock(&self, node: NodeId, clock_ms: u64) {
+        let Some(now_ms) = self.inner.group.certain_now_ms() else { return };
+        self.update_self_checks(node, |it| it.clock = OwnClock::compare(clock_ms, now_ms));
     }
 
     /// The self-checks of the validators that are connected.

@@ -88,6 +88,7 @@ async fn rig_at_level(level: FeatureLevel, interval_ms: u64) -> (Rig, Supernode)
         mailbox,
         super_messages,
         public_url: None,
+        advertises_loopback: true,
         tasks: tasks.clone(),
     });
     (Rig { group, mailbox: mailbox_sender, tasks, _other_supers: other_supers }, supernode)

@@ -13,6 +13,7 @@ const MAX_INVITATION_MS = 30 * 86_400_000;
 const MAX_USES = 1_000_000;
 const MAX_CLASS = 2 ** 32 - 1;
 const LOCAL_ADDRESS = /^(localhost|127\.[\d.]+|0\.0\.0\.0|\[::1?\]):/;
+const PRIVATE_REASON = { label: "Reason, which only operators can read" };
 export const ROLE_RIGHTS = {
   auditor: "reads everything, including backups and addresses",
   operator: "also handles bans, objections, classes and invitations",
@@ -51,6 +52,7 @@ const readTerms = (values) => ({
 const termsFacts = (terms) => ({ Class: terms.class, Owner: code(terms.owner), Endpoint: code(terms.endpoint) });
 
 export const invite = {
+  reason: PRIVATE_REASON,
   label: "Invite",
   title: "Invite nodes",
   needs: "operator",
@@ -102,6 +104,7 @@ export const invite = {
 };
 
 export const revokePermit = (permit) => ({
+  reason: PRIVATE_REASON,
   label: "Revoke",
   title: `Revoke the token ${permitId(permit)}`,
   needs: permit.role === "follower" ? "operator" : "admin",
@@ -150,6 +153,7 @@ export const readmit = (node) => ({
 });
 
 export const addOperator = {
+  reason: PRIVATE_REASON,
   label: "Add",
   title: "Add an operator",
   needs: "admin",
@@ -198,6 +202,7 @@ async function findDependents(name, operators) {
 }
 
 export const revokeOperator = ({ name }) => ({
+  reason: PRIVATE_REASON,
   label: "Revoke",
   title: `Revoke the token of ${name}`,
   needs: "admin",

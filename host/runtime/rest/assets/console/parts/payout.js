@@ -44,6 +44,13 @@ const someRows = (title, rows, total) =>
   total > 0 &&
   html`<h3>${title}${rows.length < total && `: ${rows.length} of ${number(total)}`}</h3><${RowTable} rows=${rows} />`;
 
+/** As at a terminal, a budget needs its own confirmation while points wait for an address. */
+const budgetQuestion = ({ covering_rate: rate, without_address: waiting }) =>
+  rate &&
+  html`<${Notice} tone="bad" title="The whole budget would go to the nodes that have an address"
+      hint="It reserves nothing for ${describeShare(waiting)}. A price of ${rate} per point covers all points." />
+    <label class="consent"><input name="despite" type="checkbox" required />Close the payout despite the warning</label>`;
+
 function Preview({ preview }) {
   const columns = {
     Nodes: (group) => GROUPS[group],
@@ -54,6 +61,7 @@ function Preview({ preview }) {
   const terms = { "Earned before": cutOffOf(preview), Price: priceOf(preview), "Amount in all": preview.amount };
   return html`
     ${changed > 0 && html`<${Notice} tone="warn" title="${count(changed, "row has", "rows have")} a new or changed address: see below" />`}
+    ${budgetQuestion(preview)}
     ${warningsOf(preview)}
     <p>This moves the earned points out, and uses up the name.
       ${preview.until_ms == null && " Rounds and claims until you confirm change these figures."}</p>
@@ -116,7 +124,8 @@ export const closePayout = {
       effect: html`<${Preview} preview=${preview} />`,
       // The name makes a repetition harmless, so this needs no idempotency key.
       async apply(reason) {
-        const confirmed = { ...body, reason, preview_digest: preview.preview_digest ?? undefined };
+        const accepted = preview.covering_rate && { accept_warnings: true };
+        const confirmed = { ...body, ...accepted, reason, preview_digest: preview.preview_digest ?? undefined };
         const { payout, repeated } = await send("POST", "v1/payouts", confirmed);
         location.hash = `#/payouts/${payout.name}`;
         return `The payout ${payout.name} ${repeated ? "was already" : "is"} closed, with ${count(payout.points, "point")} for ${count(payout.rows, "node")}.`;

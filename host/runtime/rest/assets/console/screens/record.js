@@ -19,7 +19,7 @@ const CHECK_COLUMNS = {
 };
 
 /** `badFile` is the name of a chosen file that has no keys. */
-function Verdict({ checks, state, badFile }) {
+function Verdict({ checks, record, badFile }) {
   const has = (wanted) => checks.some(({ result }) => result === wanted);
   if (has("failed")) {
     const { text } = checks.find(({ result }) => result === "failed");
@@ -32,9 +32,13 @@ function Verdict({ checks, state, badFile }) {
     return html`<${Notice} tone="warn" title="Get newer keys"
       hint=${"These keys do not know the signers. Do not trust this record until a new file from `pingward validators keys` confirms it."} />`;
   }
+  const author =
+    record.body == null
+      ? "Without the content, nothing proves its author."
+      : `Its author is \`${record.author}\`. Compare that key with the one that you expect, because others can submit records too.`;
   return has("not checked")
     ? html`<${Notice} tone="warn" title="The proof is only partly checked" hint="No check failed, but this node lacks the data for some." />`
-    : html`<${Notice} tone="good" title="The proof is valid" hint="A quorum of the validators ${state} this record." />`;
+    : html`<${Notice} tone="good" title="The proof is valid" hint="A quorum of the validators ${record.state} this record. ${author}" />`;
 }
 
 function Proof({ record, wanted }) {
@@ -56,14 +60,14 @@ function Proof({ record, wanted }) {
     : "this page's code and the validators' keys";
   return html`<${Card} title="Proof">
     <${Loaded} from=${{ data: checks }}>
-      ${() => html`<${Verdict} checks=${checks} state=${record.state} badFile=${badFile} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
+      ${() => html`<${Verdict} checks=${checks} record=${record} badFile=${badFile} /><${Table} rows=${checks} columns=${CHECK_COLUMNS} stacks />`}
     <//>
     <${Facts} of=${{ "Signed by": signerList(record.certificate.signatures, directory) }} />
     <h3>What this check trusts</h3>
     <p>
       ${`It runs in your browser, but trusts this node for ${trusted}. `}
       ${!isSecureContext && "Without TLS, it also trusts the network in between. "}
-      ${withCode("For an independent check, download the record and run `pingward verify record.json --keys keys.json`.")}
+      ${withCode("For an independent check, download the record and run `pingward verify record.json --author KEY --keys keys.json`.")}
     </p>
     <label>
       <span>${withCode("Use your own keys, from `pingward validators keys`")}</span>

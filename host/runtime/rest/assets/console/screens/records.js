@@ -9,7 +9,7 @@ import { Refusals } from "../parts/decisions.js";
 import { RecordList, storageNotice, storedStat } from "../parts/record-list.js";
 import { Table } from "../parts/table.js";
 
-const RECORD_ALERTS = ["validators_missing", "batch_stuck", "validator_disk_low", "validator_unreachable", "validator_file_gone", "records_few_copies"];
+const RECORD_ALERTS = ["validators_missing", "batch_stuck", "validator_disk_low", "validator_unreachable", "validator_file_gone", "validator_clock_off", "records_few_copies"];
 const VALIDATOR_COLUMNS = {
   Validator: nodeLink,
   Key: (row) => code(short(row.node)),

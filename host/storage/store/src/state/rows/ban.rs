@@ -98,7 +98,19 @@ mod tests {
             let index = LogIndex(round);
             let round = RoundId(round);
             let reason = String::new();
-            let moved = Move { index, node, round, now_ms: 0, from, to, strikes: 0, until: None, reason, by };
+            let moved = Move {
+                index,
+                node,
+                round,
+                now_ms: 0,
+                from,
+                to,
+                strikes: 0,
+                until: None,
+                reason,
+                by,
+                interval_ms: None,
+            };
             RowWrite::Ban(Box::new(BanRecord { moved, last_up: RoundId(0), others: Hits::default(), grounds: None }))
         };
 

@@ -105,6 +105,7 @@ mod tests {
             to: draw.one_of(&standings),
             strikes: draw.number() as u16,
             until: draw.maybe(|draw| RoundId(draw.number())),
+            interval_ms: draw.maybe(Draw::number),
             reason: draw.text(),
             by: match draw.below(3) {
                 0 => MoveCause::Policy(draw.digest()),

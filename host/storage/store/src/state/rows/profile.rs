@@ -121,6 +121,7 @@ mod tests {
             restriction_changed_ms: None,
             operator_windows: None,
             last_ban: None,
+            ban_terms: None,
         }
     }
 

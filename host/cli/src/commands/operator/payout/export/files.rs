@@ -6,9 +6,12 @@ use std::path::{Path, PathBuf};
 
 use commands::failure::Failure;
 use commands::files::{Destination, Existing, Prepared, write_failure};
+use commands::text::note;
 
 use super::super::sheet::{SAFE_HEADER, SAFE_ROWS};
 use super::{Export, FileFormat};
+
+const STANDARD_OUTPUT: &str = "/dev/stdout";
 
 /// The files that an export has changed; none if it went to a stream.
 #[derive(Debug, Default)]
@@ -25,7 +28,12 @@ impl Export {
         let destination = Destination::find(path, Existing::Replace)?;
         if !destination.is_file() {
             if let [file] = files {
-                return destination.write(file).map(|()| Written::default());
+                destination.write(file)?;
+                // The shell may have led standard output into a file.
+                if commands::files::is_standard(path) && Path::new(STANDARD_OUTPUT).is_file() {
+                    keep_out_of_git(Path::new(STANDARD_OUTPUT));
+                }
+                return Ok(Written::default());
             }
             let message = format!("Safe reads {SAFE_ROWS} transfers from a file, so this needs {} files", files.len());
             return Err(Failure::usage(message, "add --out-file safe.csv, which writes safe-1.csv and so on"));
@@ -55,10 +63,20 @@ impl Export {
             .filter(|old| paths.first() != Some(old))
             .try_for_each(|path| std::fs::remove_file(path).map_err(failed(path)))?;
         prepared.into_iter().try_for_each(Prepared::commit)?;
+        paths.iter().for_each(|path| keep_out_of_git(path));
 
         let text = |path: &PathBuf| path.display().to_string();
         let removed = old.iter().filter(|path| !paths.contains(path)).map(text).collect();
         Ok(Written { files: paths.iter().map(text).collect(), removed })
+    }
+}
+
+/// An export has the owners' account numbers.
+fn keep_out_of_git(file: &Path) {
+    if let Err(error) = server::gitignore::cover(file) {
+        note(&format!(
+            "warning: cannot add the export to the .gitignore of its folder, so keep it out of Git: {error}"
+        ));
     }
 }
 

@@ -4,6 +4,7 @@ use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
 use kernel::points::amounts::{Basis, Decimals, Price};
 
+use super::super::addresses_missing;
 use super::Export;
 
 /// The prices of an export. In a cumulative one, a stored price may have other decimals than the export.
@@ -83,6 +84,19 @@ impl Export {
         Ok(Prices { decimals, each })
     }
 
+    /// A budget that is given only now has the rule of one that is given at the close. `price` is that of the export.
+    pub(super) fn check_budget(&self, payout: &PayoutView, price: Option<&Price>) -> Result<(), Failure> {
+        if payout.points_without_address == 0 || payout.terms.budget.is_some() || self.accept_warnings {
+            return Ok(());
+        }
+
+        let total = payout.points.saturating_add(payout.points_without_row).unsigned_abs();
+        match price.and_then(|price| price.covering_rate(total)) {
+            Some(rate) => Err(addresses_missing(payout.points_without_address, &rate)),
+            None => Ok(()),
+        }
+    }
+
     /// The budget that the options give to each payout.
     fn budgets(&self, payouts: &[PayoutView]) -> Result<Vec<Option<&str>>, Failure> {
         let mut budgets = vec![None; payouts.len().saturating_sub(1)];
@@ -134,7 +148,7 @@ fn conflict(payout: &PayoutView, stored: &Price, decimals: Decimals) -> Failure 
         format!("the payout {name} was closed with {option} {value} --decimals {own}, and this export has {other}"),
         format!(
             "leave out the option, because the price is stored; if that price is wrong and unpaid, run \
-             `pingward payout return {name}` and close another payout"
+             `pingward payout return {name} --all` and close another payout"
         ),
     )
 }
