@@ -898,6 +898,25 @@ groups:
         annotations:
           summary: "The file of records of the validator {{ $labels.name }} was deleted or replaced while it runs."
           description: "First run `pingward cluster backup FILE` on a super, because the validator may have the last copy of some records. If the file was only moved, put it back. Otherwise restart the validator, and run `pingward record import FILE` there if no other validator has them."
+      - alert: PingwardValidatorClockOff
+        expr: |-
+          max by (cluster, name) (pingward_alerts{code="validator_clock_off"}) > 0
+          or on (cluster, name) (
+            max without (alertname, alertstate, severity) (ALERTS{alertname="PingwardValidatorClockOff", alertstate="firing"})
+            unless on (cluster, name) (
+              ALERTS{alertname="PingwardValidatorClockOff", alertstate="firing"}
+              and on (cluster) (pingward_alerts_unknown{code="validator_clock_off"} or pingward_alerts{code="validator_clock_off", name=""} == 0)
+              unless on (cluster, name) label_replace(pingward_alerts_unknown{code="validator_clock_off"} > 0, "name", "$1", "subject", "(.*)")
+            )
+            and on (cluster) (up{job=~".*pingward.*"} or ALERTS{alertname="PingwardNodeGone"})
+          )
+        for: 1m
+        keep_firing_for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of the validator {{ $labels.name }} differs from the cluster's time by more than 30 s. It signs that time into certificates."
+          description: "Set that machine's clock, and synchronise it with NTP. If `date -u` shows the right time there, correct the supers' clocks (in the manual: page \"operations\", section \"correct a clock\")."
       - alert: PingwardValidatorDiskLow
         expr: |-
           max by (cluster, about) (pingward_alerts{code="validator_disk_low"}) > 0
