@@ -79,7 +79,7 @@ pub use decisions::{
     SettingsPreview, Warning,
 };
 pub use deductions::{DeductionLine, Deductions};
-pub use diagnosis::{Diagnosis, Evidence, namesake_cure, shares_silence};
+pub use diagnosis::{Diagnosis, Evidence, shares_silence};
 pub use differences::{COMPONENT_KEY, ConfigKey, Difference, PolicyAbout, PolicyParts};
 pub use earnings::{Amounts, Earnings, EarningsBy, EarningsPeriod, EntriesTotal, NodeEarnings, Payment, SumStatus};
 pub use forecast_fit::{ForecastFit, HorizonScore, ScoredConstants};

@@ -212,15 +212,28 @@ async fn an_absent_node_names_the_one_with_its_name_that_is_up_at_its_address() 
     rig.propose(Command::Join(kernel::Join { name: old.name, ip: old.ip, ..rig.join_of(9) })).await;
     rig.settle(&[]).await;
 
+    let is_named = async |rig: &Rig, node: u8, other: u8| {
+        rig.read(&path(node, "")).await["text"].to_string().contains(&key(other).id().to_string())
+    };
+    let settle_absent = async |rig: &mut Rig, node: u8| {
+        rig.settle_with(&[node], rig.group.now_ms(), |report, state| {
+            let at = state.queue.binary_search(&key(node).id()).unwrap();
+            (report.facts[at], report.pinged[at]) = (fact::ABSENT, 0);
+        })
+        .await;
+    };
+
+    rig.settle(&[1]).await;
+    assert!(!is_named(&rig, 1, 9).await, "a node that is connected has its key");
+    rig.settle(&[]).await;
+
     // The advice is the same for a miss and for the ban that follows.
     for _ in 0..2 {
-        rig.settle(&[1]).await;
-        let explanation = rig.read(&path(1, "")).await;
-        let advice = explanation["advice"][0]["text"].as_str().unwrap();
-        assert!(advice.contains(&key(9).id().to_string()) && advice.contains("node.key"), "{advice}");
-        assert!(!explanation["text"].to_string().contains("Start the node"), "{explanation:#}");
+        settle_absent(&mut rig, 1).await;
+        assert!(is_named(&rig, 1, 9).await);
+        assert!(!rig.read(&path(1, "")).await["text"].to_string().contains("Start the node"));
     }
 
-    rig.settle(&[2]).await;
-    assert!(!rig.read(&path(2, "")).await.to_string().contains(&key(8).id().to_string()), "it has another address");
+    settle_absent(&mut rig, 2).await;
+    assert!(!is_named(&rig, 2, 8).await, "it has another address");
 }

@@ -34,7 +34,7 @@ async fn an_operator_is_added_named_in_the_change_log_and_revoked() {
     assert_eq!(rig.operate("DELETE", "/v1/operators/ada", &json!({})).await.ok()["changed"], 1);
     assert_eq!(rig.operate("DELETE", "/v1/operators/ada", &json!({})).await.code(), "unknown_operator");
     assert_eq!(rig.with_token("secret", "PUT", &class, &json!({ "class": 3 })).await.code(), "bad_token");
-    let changes = rig.read("/v1/changes?limit=2").await;
+    let changes = rig.operate("GET", "/v1/changes?limit=2", &Value::Null).await.ok();
     let authors = changes["changes"].as_array().unwrap().iter().map(|c| json!([c["by"], c["operator"], c["super"]]));
     assert_eq!(authors.collect::<Vec<_>>(), [json!(["token", "ada", id(200)]), json!(["token", null, id(200)])]);
 }
@@ -48,7 +48,7 @@ async fn an_admin_renews_their_own_token() {
 
     assert_eq!(rig.with_token("renewed", "GET", "/v1/whoami", &Value::Null).await.ok()["name"], "ada");
     assert_eq!(rig.with_token(&old, "GET", "/v1/operators", &Value::Null).await.code(), "bad_token");
-    assert!(rig.read("/v1/changes?limit=1").await.to_string().contains("renewed the token of ada"));
+    assert!(rig.operate("GET", "/v1/changes?limit=1", &Value::Null).await.text.contains("renewed the token of ada"));
 }
 
 #[tokio::test]

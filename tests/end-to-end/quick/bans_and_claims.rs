@@ -137,3 +137,19 @@ fn repeated_claim_is_paid_once() {
         assert_eq!(find_member(&site.api, "claimer").unwrap()["wallet"], 3);
     }
 }
+
+#[test]
+fn a_ban_has_its_length_while_longer_rounds_are_scheduled() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(folder.path(), "");
+    let _follower = Site::of_follower(folder.path(), "a", &site).start();
+    wait_until_paid(&site.api, "a");
+
+    site.run_ok(&["cluster", "set", "round.interval_ms", "10s", "--yes"]);
+    site.run_ok(&["bans", "add", "a", "--for", "1d", "--reason", "test"]);
+    until("the longer rounds", || get(&site.api, "/v1/settings")["next"].is_null().then_some(()));
+
+    let ban = get(&site.api, "/v1/bans")["bans"][0].take();
+    let length_ms = ban["until_ms"].as_u64().unwrap() - ban["time_ms"].as_u64().unwrap();
+    assert_eq!((length_ms + 1_800_000) / 3_600_000, 24, "{ban}");
+}

@@ -226,7 +226,7 @@ fn an_owner_needs_only_the_config_even_while_the_follower_is_stopped() {
         ("explain", "f-1"),
         ("accounts", "reward"),
         ("forecast", "Forecasts begin"),
-        ("claim", "wallet"),
+        ("claim --yes", "wallet"),
         ("maintenance declare --for 5m", "quota"),
         ("maintenance list", "quota"),
         ("objections", "the node has no objection"),

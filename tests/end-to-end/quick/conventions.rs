@@ -101,7 +101,7 @@ fn further_arguments(command: &str) -> &'static [(&'static str, &'static str)] {
         "accounts" => &[("key", KEY)],
         "bans lift" | "maintenance lift" | "earnings" => &[("nodes", KEY)],
         "nodes set" => &[("node", "home"), ("class", "1")],
-        "record retry" => &[("all", "")],
+        "record retry" | "payout return" => &[("all", "")],
         "record import" => &[("file", "note.txt")],
         "compensate" => &[("file", "lines.csv")],
         "cluster page" => &[("title", "Mirrors")],

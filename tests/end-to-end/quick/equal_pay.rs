@@ -28,10 +28,15 @@ fn a_budget_waits_for_all_addresses_at_the_close_and_at_the_export() {
     let (code, text) = refusal(&site, "payout close a --after none --budget 900 --decimals 2 --yes");
     assert!(code == 1 && text.contains("wait for an address") && text.contains("--accept-warnings"), "{text}");
     assert_eq!(get(&site.api, "/v1/payouts")["payouts"], serde_json::json!([]));
-    site.run_ok(&words(&format!(
-        "payout close a --after none --rate {} --decimals 2 --yes",
-        word_after(&text, "--rate ")
-    )));
+    assert_eq!(refusal(&site, "payout close a --after none --budget 900 --decimals 2 --dry-run").0, 1);
+
+    // The hint keeps its promise although more points are earned meanwhile.
+    wait_for_rounds(&site.api, 3);
+    let terms = text.split('`').nth(text.split('`').position(|part| part.starts_with("--rate")).unwrap()).unwrap();
+    site.run_ok(&words(&format!("payout close a --after none {terms} --decimals 2 --yes")));
+    let closed = get(&site.api, "/v1/payouts/a");
+    let points = closed["points"].as_f64().unwrap() + closed["points_without_row"].as_f64().unwrap();
+    assert!(points * word_after(terms, "--rate ").parse::<f64>().unwrap() < 900.01, "{closed}");
 
     wait_for_rounds(&site.api, 2);
     site.run_ok(&words("payout close b --after a --budget 900 --decimals 2 --accept-warnings"));
@@ -70,4 +75,34 @@ fn a_claim_always_asks_and_a_refusal_prints_the_command_that_pays_once() {
         site.run_ok(&words(repetition));
     }
     assert_eq!(get(&site.api, &format!("/v1/accounts/{}", shop.name))["wallet"], 19);
+}
+
+#[test]
+fn a_refused_claim_keeps_its_sequence_also_with_an_owner_key_or_in_a_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let (site, _super) = start_super(
+        folder.path(),
+        "[guardrails]\nwallet_fee = 1000\n[policy.reward]\nconfig = { points_per_round = 1 }\n",
+    );
+    let followers = start_followers(&site, folder.path(), 1);
+    let (node, _) = &followers[0];
+    wait_until_paid(&site.api, &node.name);
+    let api = format!("--api {}", site.api);
+
+    let repeats_itself = |keys: &str| {
+        let (_, first) = refusal(node, &format!("claim {keys} {api} --yes"));
+        assert!(first.contains("[nothing_to_pay]") && first.contains("--sequence"), "{first}");
+        let repetition = first.split_once("repeats it: `pingward ").unwrap().1.split('`').next().unwrap();
+        let (_, second) = refusal(node, repetition);
+        assert!(second.contains("[nothing_to_pay]") && second.contains(repetition), "{second}");
+    };
+    repeats_itself("--key node.key");
+
+    node.run_ok(&words(&format!("claim --key node.key {api} --sign-only claim.json")));
+    let (_, text) = refusal(node, &format!("submit claim.json {api} --yes"));
+    assert!(text.contains("submit the same file again") && text.contains("same --sequence"), "{text}");
+
+    node.run_ok(&words("key new owner.key"));
+    node.run_ok(&words(&format!("owner set --key node.key --owner-key owner.key {api} --yes")));
+    repeats_itself(&format!("--owner-key owner.key --node {}", node.name));
 }

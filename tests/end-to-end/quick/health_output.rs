@@ -63,12 +63,8 @@ fn doctor_shows_unusable_output_before_its_advice_and_no_route_does() {
     until("the reading", || site.run_ok(&["nodes", "--json"]).contains("-0.5").then_some(()));
 
     let findings = follower.doctor();
-    let parts = [
-        "not sent: pm25",
-        r#"stdout: {"temp": -.5, "pm25": SECRET}"#,
-        "stderr: no \\u001bsensor",
-        "policies do not get",
-    ];
+    let parts =
+        [r#"stdout: {"temp": -.5, "pm25": SECRET}"#, "stderr: no \\u001bsensor", "not sent: pm25", "hint: change what"];
     assert!(parts.map(|part| findings.find(part).expect(&findings)).is_sorted(), "{findings}");
     for text in [follower.run_ok(&["status", "--json"]), site.run_ok(&["explain", "station", "--json"])] {
         assert!(!text.contains("SECRET") && !text.contains("sensor"), "{text}");

@@ -105,12 +105,16 @@ fn a_config_file_keeps_a_cluster_open_and_its_addresses_public() {
 
 #[test]
 fn a_super_that_advertises_no_loopback_address_admits_only_invited_followers() {
-    for host in ["0.0.0.0", "super.example"] {
+    for is_named in [false, true] {
         let folder = tempfile::tempdir().unwrap();
         let (site, first) = start_super(folder.path(), "");
         first.stop();
         let port = site.grpc.rsplit_once(':').unwrap().1;
-        site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"{host}:{port}\"\n"));
+        if is_named {
+            site.edit_config("[listen]\n", &format!("[listen]\nadvertise = \"super.invalid:{port}\"\n"));
+        } else {
+            site.edit_config("grpc = \"127.0.0.1", "grpc = \"0.0.0.0");
+        }
         site.edit_config(&format!("supers = [\"{}\"]\n", site.grpc), "");
         let _super = site.start();
 

@@ -45,7 +45,6 @@ actions! {
     Again Any "--again" "";
     Api Any "--api {url}" "";
     Config Any "--config {file}" "";
-    Rate Any "--rate {tokens}" "field rate";
     Decimals Any "--decimals {number}" "field decimals";
     DeclarePublic Any "--declare-public" "field declare_public";
     Force Any "--force" "?force=true";
@@ -53,6 +52,7 @@ actions! {
     FromRound Any "--from {round}" "?first_round=ROUND";
     ForOwner Any "--owner {key}" "?owner=KEY";
     OwnerKey Any "--owner-key {file}" "";
+    Rate Any "--rate {tokens}" "field rate";
     ReadLocal Any "--read local" "?read=local";
     ToWallets Any "--to-wallets" "?to_wallets=true";
     Until Any "--until {time}" "field until";

@@ -258,12 +258,12 @@ codes! {
         "use another name, or repeat the earlier request unchanged";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
-        "wait until the node has earned enough, and claim at least that amount. Retry with the same sequence, because a \
+        "wait until the node has earned enough, and claim at least the amount that the error names. Retry with the same sequence, because a \
          copy that got no answer may still be paid";
     Insufficient "insufficient" 409 "the wallet's balance is too low",
         "the cost is above the wallet's balance: this copy of the request was refused, and no sequence is used up",
         "claim earned points into this wallet first, or ask for less; ", ShowAccount.in_full(), " shows the balance. \
-         Retry with the same sequence, or the same record, because a copy that got no answer may still be paid";
+         Retry with the same sequence, because a copy that got no answer may still be paid";
     AskANode "ask_a_node" 403 "supers accept no records",
         "clients send records to followers and validators, which forward them",
         "send a record or an import to a follower or a validator; ", ListValidators, " shows the validators";

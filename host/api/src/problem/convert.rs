@@ -37,18 +37,25 @@ impl From<PermitError> for Problem {
 }
 
 impl Problem {
-    /// Refuses a budget while `points` wait for an address. At `rate`, the same budget pays all points.
-    pub fn addresses_missing(points: i64, rate: &str) -> Self {
+    /// Refuses a budget while `points` wait for an address. At `rate`, the same budget pays all points. `open_ms` is the
+    /// time up to which they are counted, if the payout has no cut-off: later points would add to the cost.
+    pub fn addresses_missing(points: i64, rate: &str, open_ms: Option<u64>) -> Self {
         let waiting = pluralize(&points, "point waits", "points wait");
-        let detail = format!("{waiting} for an address, and the whole budget would go to the other nodes");
+        let detail = format!("{waiting} for an address, and would get nothing of this budget");
+
+        let until = open_ms.map(|ms| format_utc(ms).replace(' ', "T"));
+        let mut terms = ActionKind::Rate.of([rate]);
+        if let Some(until) = &until {
+            terms = terms.with(ActionKind::Until.of([until]));
+        }
         let hint = hint![
             "use ",
-            ActionKind::Rate.of([rate]),
-            " instead of the budget: at that rate, it covers all points. ",
+            terms,
+            " instead, so that the same money covers all points. ",
             ActionKind::AcceptWarnings,
             " divides the budget anyway",
         ];
-        Self::new(Code::AddressesMissing, detail).hint(hint).with("rate", rate)
+        Self::new(Code::AddressesMissing, detail).hint(hint).with("rate", rate).with("until", until)
     }
 }
 

@@ -16,7 +16,7 @@ use kernel::{NodeId, State};
 use wire::bulletin::Refusal;
 
 pub(super) use self::cure::is_catching_up;
-pub use self::cure::{namesake_cure, shares_silence};
+pub use self::cure::shares_silence;
 use super::cause::Fault;
 use super::{Cause, MemberChecks, NodeObservation, NodeState};
 use crate::action::Action;
@@ -65,6 +65,8 @@ pub struct Diagnosis {
     pub cure: Option<String>,
     /// The command that tests the cure.
     pub action: Option<Action>,
+    /// Whether the cure names another node that is up in the place of this absent one.
+    pub has_namesake: bool,
 }
 
 impl Diagnosis {
@@ -86,7 +88,8 @@ impl Diagnosis {
         let action = if cure.is_some() { subject.action() } else { None };
 
         let summary = subject.summary(state, cause.as_ref());
-        Self { state, summary, since_ms, cause, failed_check, cure, action }
+        let has_namesake = cause.as_ref().is_some_and(|cause| subject.namesake(cause.kind).is_some());
+        Self { state, summary, since_ms, cause, failed_check, cure, action, has_namesake }
     }
 
     /// The command that tests a member as the supers do; `None` for a listed member while the network has no check.

@@ -160,13 +160,17 @@ fn parse_reading(name: &str, text: &str, has_decimal_commas: bool) -> Result<i64
         Ok(millionths) => Ok(millionths),
         // In a cluster too, the policy sees such a reading as missing.
         Err(ReadingError::OutOfBounds) => Ok(MISSING),
-        // Such as `NaN`, `n/a` or `error`. A cell with digits is a number in a form that would cost the whole column.
-        Err(ReadingError::NotANumber) if !text.contains(char::is_numeric) => Ok(MISSING),
+        // Such as `NaN` or `#DIV/0!`. A number in another form, such as `21.4 C`, would cost the whole column.
+        Err(ReadingError::NotANumber) if !begins_like_number(text) => Ok(MISSING),
         Err(error @ ReadingError::NotANumber) => Err(Failure::new(
             format!("the reading `{name}` is {}, which is {error}", quote(text)),
             "write it with a decimal point and without a unit; leave the cell empty if the reading is missing",
         )),
     }
+}
+
+fn begins_like_number(text: &str) -> bool {
+    text.trim_start_matches(['+', '-', '\u{2212}', '.', ',']).starts_with(char::is_numeric)
 }
 
 fn parse_data(text: &str) -> Option<u64> {

@@ -115,7 +115,7 @@ pub fn claim<'a>(api: &'a ApiClient, key: &'a NodeKey, amount: Amount) -> BoxFut
 ///
 /// That holds after a refusal for too few points too. The client may have sent a copy to a super that did not answer, and
 /// that copy is paid if the points arrive before it expires.
-pub(crate) fn with_repetition(failure: Failure, command: &str) -> Failure {
+pub(crate) fn with_repetition(failure: Failure, sequence: u64, command: &str) -> Failure {
     let hint = if is_outcome_unknown(&failure) {
         format!("repeat it with `{command}`: it is carried out once")
     } else if let Some(Code::Insufficient | Code::NothingToPay) = failure.known_code() {
@@ -123,7 +123,7 @@ pub(crate) fn with_repetition(failure: Failure, command: &str) -> Failure {
     } else {
         return failure;
     };
-    Failure { hint: Some(hint), ..failure }
+    Failure { hint: Some(hint), ..failure }.with("sequence", sequence)
 }
 
 /// A claim of the signer's own points.

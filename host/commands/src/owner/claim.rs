@@ -82,7 +82,12 @@ impl Claim {
 
         // `sign` asks about a request that goes to a file.
         if !options.sign.is_sign_only() {
-            self.confirm.ask("Claim these points? They go to a wallet, and no payout will pay for them.")?;
+            let points = match self.amount {
+                Amount::All => "all earned points".into(),
+                Amount::Exactly(points) => pluralize(&points, "point", "points"),
+            };
+            self.confirm
+                .ask(&format!("Claim {points}? Claimed points go to a wallet, and no payout will pay for them."))?;
         }
 
         let signing = options.sign.context(&api).await?.given(options.sequence);
@@ -142,7 +147,7 @@ impl Claims<'_> {
         let sequence = self.check(node).await?;
         let payload = |expires_ms| self.payload(node, sequence, expires_ms);
         let answer = sign_and_submit(&self.api, &self.signing, &self.signers, payload).await;
-        answer.map_err(|failure| with_repetition(failure, &self.command(node, sequence)))
+        answer.map_err(|failure| with_repetition(failure, sequence, &self.command(node, sequence)))
     }
 
     /// The command that makes the same claim again.

@@ -68,7 +68,7 @@ impl Transfer {
         let options = [file_option("key", self.key.as_deref()), source.as_typed(), self.confirm.as_typed().into()];
         let command =
             format!("pingward transfer --amount {} --to {to} --sequence {sequence}{}", self.amount, options.concat());
-        match answer.map_err(|failure| with_repetition(failure, &command))? {
+        match answer.map_err(|failure| with_repetition(failure, sequence, &command))? {
             Some(answer) => source.output.show(&answer, transfer_text),
             None => Ok(()),
         }

@@ -44,8 +44,8 @@ const FILE_HINT: &str = "use the output of `pingward record get`, `record submit
 ///
 /// FILE is the output of `record get`, `record submit`, `record list`, `record watch` or `statement get` with --output
 /// json. With --keys, the result is "valid" only if a quorum of the validators signed. It also says by when they had seen
-/// the record, and who its author is. Without --keys, the signers cannot be identified: the result is "consistent, signers unknown", with exit
-/// code 1.
+/// the record, and who its author is. Without --keys, the signers cannot be identified: the result is "consistent,
+/// signers unknown", with exit code 1.
 ///
 /// By default, validators sign for anybody, so only the author tells your publisher's record from a stranger's. --file
 /// therefore needs --author or --any-author.
@@ -266,7 +266,7 @@ fn add_body(record: &mut RecordView, body: Option<&str>) -> Result<(), Failure> 
     match (body, &record.header, &record.body) {
         (None, Some(_), None) => Err(Failure::new(
             format!("{digest}: a receipt does not contain the body"),
-            "add --file with the file that was submitted",
+            "add --file with the file that was submitted, and --author with the key of its publisher",
         )),
         (None, _, _) => Ok(()),
         (Some(_), None, _) => Err(Failure::new(

@@ -76,7 +76,7 @@ async fn the_program_joins_earns_and_claims() {
         Process::spawn("mine", dir.path(), &mut program(dir.path(), "run --config mine/node.toml"), Stdio::piped());
     cluster.wait_until(|state| has_earned(state, &key)).await;
 
-    run_ok(dir.path(), &format!("claim --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
+    run_ok(dir.path(), &format!("claim --yes --key mine/node.key --amount 1 --api {}", cluster.super_1.rest_address()));
     assert_eq!(cluster.group.read(|state| state.wallets.get(&key).unwrap().balance.0), 1);
     cluster.super_1.kill().await;
 }

@@ -107,8 +107,8 @@ impl State {
         self.member_index.names.with(name.into())
     }
 
-    /// Another follower with the name and the IP address of an absent one, which was up in the last round. A node that has
-    /// lost its key joins again like that.
+    /// Another follower with the name and the IP address of this one, which was up in the last round while this one was
+    /// not. A node that has lost its key joins again like that.
     pub fn namesake_in_place_of(&self, absent: &Member) -> Option<NodeId> {
         if absent.is_listed() || absent.hot.presence == Presence::Up && absent.hot.queue_state.is_queued() {
             return None;

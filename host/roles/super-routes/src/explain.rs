@@ -121,8 +121,6 @@ struct Background {
     /// The command that tests the member as the supers do.
     test: Option<Action>,
     has_service: bool,
-    /// The node with its name that is up at its address, while the member is absent.
-    namesake: Option<NodeId>,
     /// Whether the member is absent, and a node with its name has joined since, at any address.
     has_later_namesake: bool,
     /// Whether the member was listed in the explained round. A follower may have taken it over since.
@@ -166,7 +164,6 @@ impl Background {
             has_check: state.running_check().is_some(),
             test: Diagnosis::test_of(member, state),
             has_service: member.profile.service.is_some(),
-            namesake: None,
             has_later_namesake: member.hot.queue_state.is_out() && has_later_namesake(member, state),
             // A round whose settlement is deleted has neither facts nor sightings.
             was_listed: match stored.grounds.as_ref().filter(|grounds| !grounds.sightings.is_empty()) {
@@ -217,7 +214,7 @@ pub fn explain(
         ServiceChecks::read(cluster, store, (&node, &member), &stored, latest, settled, shows_addresses)?;
 
     // The state and the outages must read as in a row, for which nobody reads history.
-    let namesake = cluster.read_state(|state| find_namesake(&member, &observation, state));
+    let namesake = cluster.read_state(|state| state.namesake_in_place_of(&member));
     let evidence = Evidence { checks: latest_checks.as_ref(), namesake, ..Evidence::from(&observation) };
     let row = cluster.read_state(|state| Diagnosis::of(&node, &member, evidence, state));
     let outages = outages::read(&outage_reader, &row, store)?;
@@ -225,7 +222,7 @@ pub fn explain(
     let grounds = if member.hot.standing == Standing::Banned { &stored.cause_grounds } else { &latest_grounds };
     let background = cluster.read_state(|state| {
         let diagnosis = Diagnosis::of(&node, &member, Evidence { grounds: grounds.as_ref(), ..evidence }, state);
-        Background { namesake, ..Background::of(&member, &stored, latest, diagnosis, outlook, state) }
+        Background::of(&member, &stored, latest, diagnosis, outlook, state)
     });
     let diagnosis = &background.diagnosis;
 
@@ -401,12 +398,6 @@ fn others_view(others: &Others, shows_others: bool, state: &State) -> OthersHit 
         banned: others.hits.banned,
         moves: others.named.iter().filter(|_| shows_others).map(|moved| MoveView::of(moved, state)).collect(),
     }
-}
-
-/// `None` also if the member has just reached a super, because it then has its key.
-fn find_namesake(member: &Member, observation: &NodeObservation, state: &State) -> Option<NodeId> {
-    let is_running = observation.refusal.is_some() || state.runs_again(member);
-    state.namesake_in_place_of(member).filter(|_| !is_running)
 }
 
 fn has_later_namesake(member: &Member, state: &State) -> bool {

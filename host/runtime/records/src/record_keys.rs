@@ -269,6 +269,7 @@ fn refusal(rejection: Rejection, author: NodeId) -> Problem {
         ", or with ",
         ActionKind::Transfer,
         format!(". It lacks {lack}; a new wallet also pays guardrails.wallet_fee, by default 1 point"),
+        ". Then send the same record again, because a copy that got no answer may still be accepted",
     ])
 }
 

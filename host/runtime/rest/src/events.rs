@@ -53,7 +53,7 @@ pub struct EventsQuery {
 /// The stream begins with its position: an `id` without data, which browsers remember. Each event has an `id` too. A
 /// node keeps its latest 4,096 events, and only in memory. A client that reconnects with the last id receives those that
 /// it missed. After a restart, at another node, or if one is no longer stored, it receives an event `lagged` and must
-/// reload its data. Only operators get the changes of operators and of join tokens.
+/// reload its data. Only operators get the change log's lines about operators and join tokens.
 #[utoipa::path(get, path = "/v1/events", tag = "read", params(EventsQuery),
     responses((status = 200, description = "Events with JSON data; EventData describes the data by the name of the event",
         content_type = "text/event-stream", body = String)))]

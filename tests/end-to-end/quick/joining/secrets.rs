@@ -127,7 +127,10 @@ fn git_does_not_take_a_config_with_a_secret() {
 fn git_takes_no_export_of_a_payout_and_no_config_that_has_got_a_secret() {
     for is_restart in [false, true] {
         let folder = tempfile::tempdir().unwrap();
-        let (site, mut running) = start_super(folder.path(), "");
+        let site = cluster::kit::Site::of_super(folder.path(), "super-1", 500, "");
+        fs::write(site.folder.join(".gitignore"), "").unwrap();
+        let mut running = site.start();
+        cluster::kit::wait_for_rounds(&site.api, 1);
         site.run_ok(&["payout", "close", "first", "--after", "none", "--yes"]);
 
         fs::create_dir(site.folder.join("paid")).unwrap();

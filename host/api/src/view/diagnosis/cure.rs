@@ -12,7 +12,7 @@ use kernel::{NodeId, State};
 use super::Subject;
 use crate::action::{Action, ActionKind, Machine};
 use crate::view::RefusalView;
-use crate::view::cause::Fault;
+use crate::view::cause::{CauseKind, Fault};
 
 const REPAIR_LISTED: &str =
     "Repair the service. The supers check it in every round, and at once if an operator runs `pingward nodes check`.";
@@ -32,10 +32,11 @@ pub fn is_catching_up(member: &Member, facts: RoundFacts) -> bool {
 }
 
 /// The cure for an absent member in whose place another one is up.
-pub fn namesake_cure(namesake: NodeId) -> String {
+fn namesake_cure(namesake: NodeId) -> String {
     format!(
         "The node {namesake} has the same name, and is up at the same address. If that is this node, it has lost its \
-         key: put its old `node.key` back, and restart it. The points stay with the old key."
+         key: put its old `node.key` back, and restart it. Without that file, it goes on as the new node, and the \
+         points stay with the old key."
     )
 }
 
@@ -46,7 +47,7 @@ impl Subject<'_> {
         let facts = self.cluster.facts_of(member);
         let is_doubtful = facts.condition == Condition::Doubtful;
 
-        let cure = if let Some(namesake) = self.evidence.namesake {
+        let cure = if let Some(namesake) = self.namesake(fault.kind) {
             return namesake_cure(namesake);
         } else if facts.condition == Condition::Maintenance {
             "The node must be up when the window ends. If you end your own window early, you keep the unused time."
@@ -75,6 +76,13 @@ impl Subject<'_> {
             return fault.cause().cure;
         };
         cure.into()
+    }
+
+    /// A namesake explains only an absence. A member that has reached a super has its key.
+    pub(super) fn namesake(&self, cause: CauseKind) -> Option<NodeId> {
+        let is_absent =
+            matches!(cause, CauseKind::NoConnection | CauseKind::Stopped) && self.evidence.refusal.is_none();
+        self.evidence.namesake.filter(|_| is_absent)
     }
 
     /// A node that a super refuses has reached that super, so neither its process nor its network is at fault.

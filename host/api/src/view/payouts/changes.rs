@@ -87,6 +87,10 @@ pub struct PayoutPreview {
     pub name: String,
     /// The members of an address with fewer points keep them.
     pub minimum: i64,
+    /// The time of the preview, ms since 1970.
+    #[serde(default)]
+    #[schema(required = true)]
+    pub time_ms: u64,
     /// Its period and price.
     #[serde(flatten)]
     pub terms: PayoutTerms,
@@ -111,7 +115,7 @@ pub struct PayoutPreview {
     /// 20 of those rows: first those with a previous address, and then by their points.
     pub changed_rows: Vec<PayoutRowView>,
     /// Null unless the close needs `accept_warnings`, because its budget would go only to the members that have an
-    /// address. It is then the `rate` at which the budget pays all points.
+    /// address. It is then the `rate` at which the budget pays all points of the preview.
     pub covering_rate: Option<String>,
     /// What may be a mistake.
     pub warnings: Vec<PayoutWarning>,
@@ -139,6 +143,7 @@ impl PayoutPreview {
         Self {
             name: payout.name.clone(),
             minimum: payout.minimum.0,
+            time_ms: payout.time_ms,
             terms: PayoutTerms::of(payout),
             paid: payout.net_share().into(),
             amount: payout.amount_text(largest.iter().map(|(_, row)| *row)),

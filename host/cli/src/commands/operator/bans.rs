@@ -21,7 +21,7 @@ use serde_json::Value;
 use super::policy::find::find_policy;
 use super::selection::{self, Keys, Selection};
 use super::start::{Start, start};
-use super::units::{interval_ms, rounds_for};
+use super::units::present_interval_ms;
 
 /// Number of nodes that a cure names.
 const NAMED_NODES: usize = 3;
@@ -145,7 +145,7 @@ impl BanAdd {
     pub async fn run(self) -> Result<(), Failure> {
         let api = self.connection.operator_api()?;
         let rounds = match self.duration {
-            Some(ms) => rounds_for(&api, ms).await?,
+            Some(ms) => ms.div_ceil(present_interval_ms(&api).await?),
             None => self.rounds.unwrap_or_default(),
         };
 
@@ -162,7 +162,7 @@ impl BanAdd {
         let Err(failure) = sent.await else { return Ok(()) };
 
         let Some(longest_rounds) = failure.fact("max").and_then(Value::as_u64) else { return Err(failure) };
-        let longest = Unit::Rounds.readable(longest_rounds, interval_ms(&api).await?);
+        let longest = Unit::Rounds.readable(longest_rounds, present_interval_ms(&api).await?);
         let hint =
             format!("the longest ban is {longest} (guardrails.ban_rounds_max); `pingward nodes expel` has no end");
         Err(Failure { hint: Some(hint), ..failure })

@@ -11,8 +11,16 @@ const INTERVAL: &str = "round.interval_ms";
 /// The length of the coming rounds.
 pub async fn interval_ms(api: &ApiClient) -> Result<u64, Failure> {
     let SettingsView { settings, next, .. } = api.read("/v1/settings").await?;
-    let interval = next.as_ref().and_then(|next| next.settings.get(INTERVAL)).or_else(|| settings.get(INTERVAL));
-    let interval = interval.and_then(Value::as_u64).filter(|ms| *ms > 0);
+    read_interval(next.as_ref().and_then(|next| next.settings.get(INTERVAL)).or_else(|| settings.get(INTERVAL)))
+}
+
+/// The length of the rounds in which a ban is counted. The cluster converts a ban when another length begins.
+pub async fn present_interval_ms(api: &ApiClient) -> Result<u64, Failure> {
+    read_interval(api.read::<SettingsView>("/v1/settings").await?.settings.get(INTERVAL))
+}
+
+fn read_interval(value: Option<&Value>) -> Result<u64, Failure> {
+    let interval = value.and_then(Value::as_u64).filter(|ms| *ms > 0);
     interval.ok_or_else(|| Failure::new("the super does not report the length of a round", "give a number of rounds"))
 }
 

@@ -85,7 +85,7 @@ fn an_unknown_column_gets_the_names_that_it_could_have() {
 
 #[test]
 fn a_file_of_measurements_may_have_odd_values_and_further_columns() {
-    let rows = ["-.5", "+21.4", "3,5", "NaN", "n/a"]
+    let rows = ["-.5", "+21.4", "3,5", "NaN", "#DIV/0!"]
         .into_iter()
         .zip(1..)
         .map(|(temp, round)| format!("a;DHT22;{round};{temp};87\n"));

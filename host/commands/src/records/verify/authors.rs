@@ -1,4 +1,4 @@
-//! Who has submitted the records: the options that require an author, and the lines that name the authors.
+//! The authors of records: the options that require one, and the lines that name them.
 
 use api::view::RecordView;
 use clap::Args;
@@ -15,7 +15,7 @@ pub(super) struct AuthorOptions {
     /// Fail unless this public key has submitted each record
     #[arg(long, value_name = "KEY", value_parser = NodeId::parse)]
     author: Option<NodeId>,
-    /// With --file: accept it whoever has submitted it, as when only the time matters
+    /// With --file: accept the file from any author, as when only the time matters
     #[arg(long, conflicts_with = "author")]
     any_author: bool,
 }
@@ -45,13 +45,13 @@ impl AuthorOptions {
         let Some(expected) = self.author else { return Ok(()) };
         let what = match proven_author(record) {
             Some(author) if author == expected.to_string() => return Ok(()),
-            Some(author) => format!("its author is {author}, and not {expected}"),
-            None => "it is refused and has no body, so it proves no author".into(),
+            Some(author) => format!("has the author {author}, and not {expected}"),
+            None => "is refused and has no body, so it proves no author".into(),
         };
 
         let hint =
             "do not take it as that author's record; get it again from the publisher, or check the key of --author";
-        let failure = Failure::new(format!("OTHER AUTHOR {}: {what}", record.digest), hint);
+        let failure = Failure::new(format!("the record {} {what}", record.digest), hint);
         Err(failure.with("cause", "other_author").with("author", proven_author(record)))
     }
 }

@@ -231,7 +231,8 @@ fn a_record_proves_by_when_a_quorum_had_seen_it_unless_it_is_older() {
     let by = time(ORDERED_MS + 3_000);
     let signatures = record.certificate.iter().flat_map(|certificate| &certificate.signatures);
     let signers: String = signatures.map(|signature| format!("signed by {}\n", signature.validator)).collect();
-    assert_eq!(text, format!("valid: signed by 3 validators, sequence 12\na quorum had seen it by {by}\n{signers}"));
+    let first_lines = format!("valid: signed by 3 validators, sequence 12\na quorum had seen it by {by}");
+    assert_eq!(text, format!("{first_lines}\nauthor {}\n{signers}", record.author));
 
     let moved = RecordView { ordered_ms: 1_000_000_000_000, ..record.clone() };
     assert!(verify_record(&moved, Some(&keys)).unwrap_err().message.contains("the times are not those that"));

@@ -1,4 +1,4 @@
-//! Runs a follower's health command, and shows what it printed if that is of no use.
+//! Runs a follower's health command, and shows what it printed after a warning or an error.
 
 use api::view::{reading_numbers, readings_text};
 use config::{CommandLine, Config};
@@ -25,8 +25,8 @@ impl HealthRun {
         Some(Self { result, printed })
     }
 
-    /// Takes the findings about the command out of `of_node`. A running follower has the same warnings as this run, and
-    /// also knows the cluster's readings.
+    /// Takes the findings about the command out of `of_node`. A running follower also knows the cluster's readings, but
+    /// its last run may have printed something else.
     pub(super) fn findings(self, of_node: &mut Vec<Finding>) -> Vec<Finding> {
         let mut findings = match &self.result {
             Ok(output) => {
@@ -36,18 +36,21 @@ impl HealthRun {
             }
             Err(failure) => vec![Finding::problem(CHECK, failure.to_string(), failure_hint(failure))],
         };
-        for finding in of_node.extract_if(.., |finding| finding.check == CHECK) {
-            if findings.iter().all(|known| known.detail != finding.detail) {
-                findings.push(finding);
-            }
+
+        let mut of_last_run: Vec<Finding> = of_node.extract_if(.., |finding| finding.check == CHECK).collect();
+        of_last_run.retain(|finding| findings.iter().all(|known| known.detail != finding.detail));
+
+        let is_flawless =
+            self.result.is_ok_and(|output| output.is_all_usable()) && self.printed.stderr.trim().is_empty();
+        let first_bad = findings.iter().position(|finding| finding.verdict != Verdict::Ok);
+        if let Some(finding) = findings.get_mut(first_bad.unwrap_or(0))
+            && !(is_flawless && of_last_run.is_empty())
+        {
+            finding.printed = printed_lines(&self.printed);
         }
 
-        // A script whose sensor fails often prints only an error, and still exits with 0.
-        let has_no_number = self.result.is_ok_and(|output| output.data.is_none() && output.readings.is_empty());
-        let is_suspicious = has_no_number && !self.printed.stderr.trim().is_empty();
-        let first = findings.iter().position(|finding| finding.verdict != Verdict::Ok).or(is_suspicious.then_some(0));
-        if let Some(finding) = first.and_then(|at| findings.get_mut(at)) {
-            finding.printed = printed_lines(&self.printed);
+        for finding in of_last_run {
+            findings.push(Finding { detail: format!("at the node's last run: {}", finding.detail), ..finding });
         }
         findings
     }
@@ -74,8 +77,7 @@ fn describe_pass(output: &Output) -> String {
 
 /// The finding for a warning about the output of the health command.
 pub(super) fn lost_output(warning: &str) -> Finding {
-    let hint =
-        "policies do not get this output; change follower.health_command, or ask the operator about readings.names";
+    let hint = "change what follower.health_command prints, or ask the operator about readings.names";
     Finding::warning(CHECK, plain::line(warning), hint)
 }
 
@@ -109,6 +111,7 @@ mod tests {
         for (words, verdict, text, printed) in [
             (&["echo", "7"][..], Verdict::Ok, "its data is 7", ""),
             (&["echo", r#"{"temp":-3.5}"#], Verdict::Ok, "temp -3.5", ""),
+            (&["echo", r#"{"temp":NaN}"#], Verdict::Ok, "passes", r#"stdout: {"temp":NaN}"#),
             (&["echo", "21.4"], Verdict::Warning, "not a whole number", "stdout: 21.4"),
             (&["sh", "-c", "echo no sensor >&2"], Verdict::Ok, "passes", "stderr: no sensor"),
             (&["sh", "-c", "echo down; false"], Verdict::Problem, "exited with code 1", "stdout: down"),

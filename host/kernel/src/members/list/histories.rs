@@ -10,7 +10,7 @@ use super::banned_servers::BannedServers;
 use super::rows::{ListRow, Prepared, Skip};
 use crate::{NodeId, State};
 
-/// What tells a server that has moved from an id that another server has got.
+/// Checks the rows of one file against the members that have their ids.
 pub(super) struct Histories<'a> {
     state: &'a State,
     banned: BannedServers<'a>,

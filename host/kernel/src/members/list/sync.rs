@@ -213,21 +213,13 @@ impl<'a> Neighbours<'a> {
 /// of each member that stays on the list, by id.
 fn blocked_rows<'a>(
     rows: impl Iterator<Item = &'a ListRow>,
-    endpoints: BTreeMap<&str, &'a Endpoint>,
+    endpoints: impl Iterator<Item = (&'a str, &'a Endpoint)>,
 ) -> BTreeSet<&'a str> {
-    let mut wanted: BTreeMap<EndpointKey<'a>, &str> = rows.map(|row| (row.endpoint.key(), row.id.as_str())).collect();
+    let wanted: BTreeMap<EndpointKey<'a>, &str> = rows.map(|row| (row.endpoint.key(), row.id.as_str())).collect();
     let has_row: BTreeSet<&str> = wanted.values().copied().collect();
-    let mut kept: Vec<&Endpoint> =
-        endpoints.iter().filter(|(id, _)| !has_row.contains(*id)).map(|(_, endpoint)| *endpoint).collect();
 
-    let mut blocked = BTreeSet::new();
-    while let Some(endpoint) = kept.pop() {
-        let Some(id) = wanted.remove(&endpoint.key()) else { continue };
-        blocked.insert(id);
-        // The member of that row then keeps its endpoint too.
-        kept.extend(endpoints.get(id).copied());
-    }
-    blocked
+    let kept = endpoints.filter(|(id, _)| !has_row.contains(id));
+    kept.filter_map(|(_, endpoint)| wanted.get(&endpoint.key()).copied()).collect()
 }
 
 impl Member {
@@ -282,7 +274,7 @@ impl State {
         let staying = own.iter().filter(|(id, (_, member))| ids.contains(*id) && !member.is_dropped());
         let endpoints =
             staying.clone().filter_map(|(id, (_, member))| Some((*id, member.profile.approved_endpoint()?)));
-        let blocked = blocked_rows(accepted.iter().map(|(.., row)| *row), endpoints.collect());
+        let blocked = blocked_rows(accepted.iter().map(|(.., row)| *row), endpoints);
 
         // No edit of its row would change an expelled or retired member.
         let active = staying.filter(|(_, (node, member))| member.is_on_list() && self.check_key(node).is_ok());

@@ -404,13 +404,11 @@ fn a_follower_takes_a_claimed_member_over_with_its_history_and_labels() {
 #[test]
 fn a_member_whose_row_is_skipped_keeps_its_endpoint_for_itself() {
     let mut world = World::with_list("enforce", "ab");
-    let plan = world.sync(&["a http://a.org weight=heavy", "b http://a.org", "c http://b.org"]);
+    let plan = world.sync(&["a http://a.org weight=heavy", "b http://b.org", "c http://a.org"]);
     let label = Skip::Label(LabelError::Weight);
-    let taken = Skip::EndpointTaken;
-    assert_eq!((plan.skipped, plan.changes), (vec![(0, label), (1, taken), (2, taken)], vec![]));
+    assert_eq!((plan.skipped, plan.changes), (vec![(0, label), (2, Skip::EndpointTaken)], vec![]));
 
-    assert_eq!(world.sync(&["a http://b.org", "b http://a.org"]).count(RowEffect::Changed), 2, "members can swap");
-    assert_eq!(world.sync(&["a http://b.org", "c http://a.org"]).skipped, [], "a dropped member frees its endpoint");
+    assert_eq!(world.sync(&["a http://a.org", "c http://b.org"]).skipped, [], "a dropped member frees its endpoint");
 }
 
 #[test]

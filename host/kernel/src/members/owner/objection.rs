@@ -147,7 +147,7 @@ impl Member {
     fn is_superseded(&self, objection: &Objection) -> bool {
         let is_overridden = match &objection.contested {
             Some(contested) => contested.is_overridden,
-            None => self.hot.standing == Standing::Banned && objection.ban_until != Some(self.hot.until),
+            None => self.hot.standing == Standing::Banned && objection.ban_until != Some(self.first_ban_end()),
         };
         let has_later_objection = self.objection().is_some_and(|latest| latest.number() > objection.number());
         is_overridden || has_later_objection || self.hot.excluded_at > objection.round

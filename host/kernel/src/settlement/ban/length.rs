@@ -1,4 +1,4 @@
-//! What new settings do to the length of bans and suspensions.
+//! Keeps the length of bans and suspensions when settings change.
 //!
 //! Their ends are stored as rounds. So a new length of rounds moves each end to the round that keeps its time. Only the
 //! limit `guardrails.ban_rounds_max` then cuts one short.
@@ -8,7 +8,7 @@ use minicbor::{Decode, Encode};
 use crate::members::Member;
 use crate::{Effects, Feature, Meta, Move, RoundId, Standing, State};
 
-/// What a ban's rounds no longer tell once new settings have changed them.
+/// The first terms of a ban. They are stored once new settings have changed its rounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct BanTerms {
     /// The last round with which the ban began, and which its [`Move`] names.
@@ -28,15 +28,19 @@ pub(crate) fn rounds_of_same_time(rounds: u64, old_ms: u64, new_ms: u64) -> u64 
 impl Meta {
     /// The [`Move::interval_ms`] for a standing that lasts through the round `until`; 0 means that it has no end.
     pub(crate) fn interval_of_move(&self, until: RoundId) -> Option<u64> {
-        (until > RoundId(0) && self.level.has(Feature::TimedBans)).then_some(self.settings.interval_ms)
+        if until > RoundId(0) && self.level.has(Feature::TimedBans) { Some(self.settings.interval_ms) } else { None }
     }
 }
 
 impl Member {
+    /// The last round with which its ban began. It identifies the ban, also after new settings have moved the end.
+    pub(crate) fn first_ban_end(&self) -> RoundId {
+        self.profile.ban_terms.map_or(self.hot.until, |terms| terms.first_until)
+    }
+
     /// Whether a move of this member has begun the ban that it has now.
     pub fn has_ban_of(&self, moved: &Move) -> bool {
-        let first_until = self.profile.ban_terms.map_or(self.hot.until, |terms| terms.first_until);
-        self.imposed_standing() == Standing::Banned && moved.until == Some(first_until)
+        self.imposed_standing() == Standing::Banned && moved.until == Some(self.first_ban_end())
     }
 
     /// The terms of its ban, while rounds take `interval_ms`.

@@ -508,7 +508,7 @@ fn changed_members(now: &State, later: &State) -> Vec<Recovery> {
 fn changed_ban(node: NodeId, (member, now): (&Member, &State), (then, later): (&Member, &State)) -> Option<Recovery> {
     let settled = later.meta.settled;
     if let Some(ban) = then.active_ban(settled).filter(|_| then.profile.decided_by.is_none()) {
-        let is_new = (member.hot.standing, member.hot.until) != (then.hot.standing, ban.until);
+        let is_new = (member.hot.standing, member.first_ban_end()) != (then.hot.standing, then.first_ban_end());
         // The restored cluster has the backup's length of rounds.
         let [old_ms, new_ms] = [later, now].map(|state| state.meta.settings.interval_ms);
         let rounds = rounds_of_same_time(ban.until.since(settled), old_ms, new_ms);

@@ -54,6 +54,11 @@ impl Output {
         output
     }
 
+    /// Whether nothing was lost that may have been meant as a number.
+    pub const fn is_all_usable(&self) -> bool {
+        self.unreadable.is_none() && self.skipped.is_empty()
+    }
+
     /// The content of a pong to supers that keep these readings.
     pub(crate) fn reported(&self, kept: &ReadingNames) -> Reported {
         let readings = self.readings.iter().filter(|(name, _)| kept.contains(name)).collect();
@@ -87,6 +92,12 @@ impl Output {
         {
             let listed = list(kept.iter()).unwrap_or_else(|| "no name".into());
             warnings.push(format!("not kept: {dropped}; the cluster's setting readings.names lists {listed}"));
+        }
+
+        // A script whose sensor fails often prints only an error, and still exits with 0.
+        let has_no_number = warnings.is_empty() && self.data.is_none() && self.readings.is_empty();
+        if let Some(listed) = kept.filter(|_| has_no_number).and_then(|kept| list(kept.iter())) {
+            warnings.push(format!("the output has no reading; the cluster's setting readings.names lists {listed}"));
         }
         warnings
     }
@@ -198,6 +209,7 @@ mod tests {
             (r#"{"temp": 1 "pm25": 7}"#, "not one valid JSON object"),
             ("{\"temp\":1}\n{\"temp\":2}", "not one valid JSON object"),
             (r#"{"temp":NaN}"#, "not sent: temp; the value is not a number"),
+            ("sensor not found", "the output has no reading"),
             ("starting\n{\"temp\":1}", "not one valid JSON object"),
             (r#"{"temp":"21.4"}"#, "not sent: temp; print the number without quotes"),
             (r#"{"temp":1e10}"#, "not sent: temp; a reading must be between"),
@@ -215,10 +227,11 @@ mod tests {
 
     #[test]
     fn ordinary_output_gets_no_warning() {
-        for text in
-            ["", "812", "OK", "localhost:5432 - accepting connections", r#"{"status":"ok","error":null,"temp":1}"#]
-        {
+        for text in ["812", r#"{"status":"ok","error":null,"temp":1}"#] {
             assert_eq!(Output::parse(text).warnings(Some(&names("temp"))), [""; 0], "{text}");
+        }
+        for text in ["", "OK", "localhost:5432 - accepting connections"] {
+            assert_eq!(Output::parse(text).warnings(Some(&ReadingNames::default())), [""; 0], "{text}");
         }
         assert_eq!(Output::parse("<style>\nbody { margin: 0 }\n</style>").warnings(None), [""; 0]);
         assert_eq!(Output::parse(r#"{"wind":2}"#).warnings(None), [""; 0], "no super has named its readings yet");

@@ -252,8 +252,8 @@ impl Filter {
 /// Lists the changes of the cluster: what changed, who changed it, when and why.
 ///
 /// Without a position, this is the newest page; within a page, the oldest comes first. A filter looks at 10,000 changes
-/// at most, so a page can be short or empty although the list continues. Only operators get the changes of operators
-/// and of join tokens.
+/// at most, so a page can be short or empty although the list continues. Only operators get the lines about operators
+/// and join tokens.
 #[utoipa::path(get, path = "/v1/changes", tag = "read", params(ChangesQuery), responses((status = 200, body = Changes)))]
 pub async fn changes(
     State(app): State<App>,

@@ -6,7 +6,7 @@ use api::action::{Action, ActionKind, Machine};
 use api::kinds::AdviceCause;
 use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
-use api::view::{Cause, CauseKind, NodeWarning, namesake_cure};
+use api::view::{Cause, CauseKind, NodeWarning};
 use kernel::Standing;
 use kernel::checks::result::CheckOutcome;
 use kernel::round::facts::{Condition, Observation};
@@ -99,11 +99,13 @@ pub(super) fn all(explanation: &Explanation, background: &Background) -> Vec<Adv
 
 /// The advice for a follower that is neither retired nor expelled.
 fn for_follower(explanation: &Explanation, background: &Background) -> Vec<Advice> {
-    // All other advice is about a node that should run, and this one probably does.
-    if let Some(namesake) = background.namesake {
-        let other = asking(ActionKind::Explain.of([namesake]), explanation);
-        let advice = step(AdviceCause::Left, namesake_cure(namesake), other);
-        return operators_decision(explanation).into_iter().chain([advice]).collect();
+    // The usual advice is to start the node, which probably runs.
+    if let Some(cure) = background.diagnosis.cure.as_ref().filter(|_| background.diagnosis.has_namesake) {
+        let otherwise = "If that is another node, find out what keeps this one from the supers.";
+        return vec![
+            step(AdviceCause::Left, cure, None),
+            step(AdviceCause::Left, otherwise, in_folder(ActionKind::Doctor)),
+        ];
     }
 
     let mut all = Vec::from_iter(for_cause(explanation, background));

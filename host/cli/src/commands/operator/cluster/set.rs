@@ -147,7 +147,7 @@ mod tests {
     fn closing_and_opening_are_explained() {
         let mut settings = Settings::default();
         assert!(admission_text(&settings).starts_with("cluster.admission = open from now on: any key can join"));
-        assert!(admission_text(&Settings::of_new_cluster()).contains("a new follower on another machine needs"));
+        assert!(admission_text(&Settings::of_new_cluster()).contains("unless it connects over loopback"));
         settings.set(Settings::ADMISSION, "invited").unwrap();
         assert!(
             admission_text(&settings).starts_with("cluster.admission = invited from now on: the present nodes stay")

@@ -31,7 +31,7 @@ enum Change {
         /// The current time by a clock that you trust; the supers' clocks must be within 5 minutes of it
         #[arg(value_parser = time_ms)]
         time: u64,
-        /// Reason, stored in the change log
+        /// Reason for the change log; anybody can read it
         #[arg(long, value_parser = reason, default_value = "rewound by hand")]
         reason: String,
         #[command(flatten)]
@@ -41,7 +41,7 @@ enum Change {
     #[command(after_help = "Example:
   pingward cluster time confirm --reason \"the super was off overnight\"")]
     Confirm {
-        /// Reason, stored in the change log
+        /// Reason for the change log; anybody can read it
         #[arg(long, value_parser = reason, default_value = "confirmed by hand")]
         reason: String,
         #[command(flatten)]

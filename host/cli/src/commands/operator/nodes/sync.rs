@@ -227,7 +227,7 @@ fn check_complete(outcome: &Outcome) -> Result<(), Failure> {
     if problems.is_empty() {
         return Ok(());
     }
-    Err(Failure::new(problems.join("; "), "correct or remove the skipped rows, and sync again"))
+    Err(Failure::new(problems.join("; "), "correct the skipped rows, and sync again; removing a row drops its node"))
 }
 
 const fn has_changes(synced: &ListSynced) -> bool {

@@ -90,7 +90,20 @@ impl Close {
             }
         };
 
-        self.connection.output.show(&answer, |answer| answer_text(answer, self.limit(), &self.connection.as_typed()))
+        self.connection
+            .output
+            .show(&answer, |answer| answer_text(answer, self.limit(), &self.connection.as_typed()))?;
+
+        // A dry run fails where the close would.
+        decode::<PayoutAnswer>(&answer)?.preview.map_or(Ok(()), |preview| self.check_budget(&preview))
+    }
+
+    fn check_budget(&self, preview: &PayoutPreview) -> Result<(), Failure> {
+        let Some(rate) = preview.covering_rate.as_ref().filter(|_| !self.accept.accepts_concerns()) else {
+            return Ok(());
+        };
+        let open_ms = preview.terms.until_ms.is_none().then_some(preview.time_ms);
+        Err(addresses_missing(preview.without_address.points, rate, open_ms))
     }
 
     /// The rows of each list in the preview.
@@ -160,12 +173,9 @@ impl Close {
         self.accept
             .confirm()
             .preview(self.connection.output, &format!("{}\n", preview_text(&preview, self.limit())))?;
-        if let Some(rate) = &preview.covering_rate {
-            if !self.accept.accepts_concerns() {
-                return Err(addresses_missing(preview.without_address.points, rate));
-            }
-            body.accept_warnings = true;
-        }
+        self.check_budget(&preview)?;
+        // An earlier release knows neither the rate nor this field.
+        body.accept_warnings = preview.covering_rate.is_some();
         self.accept.confirm().ask(&format!("Close the payout {}? Its name and rows are permanent.", self.name))?;
 
         let body = ClosePayoutBody { dry_run: false, all_rows: false, preview_digest: preview.preview_digest, ..body };

@@ -64,7 +64,7 @@ pub struct Export {
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
     /// Divide --budget although the payout has left points waiting for an address
-    #[arg(long, requires = "budget")]
+    #[arg(long, requires = "budget", conflicts_with = "rate")]
     accept_warnings: bool,
     /// The decimals of the currency, which --rate and --budget need: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]

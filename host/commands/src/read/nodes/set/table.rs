@@ -146,7 +146,7 @@ fn column_names(keys: &[String]) -> String {
 fn unknown_columns(keys: &[String], effect: &str) -> Failure {
     Failure::new(
         format!("left out {}: no node has such a label, and no active policy reads it; {effect}", column_names(keys)),
-        "labels are public: name a column in --labels to publish it, or delete it from the file",
+        "delete such a column from the file. Labels are public, so name it in --labels only if anybody may read it",
     )
 }
 

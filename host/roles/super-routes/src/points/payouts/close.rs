@@ -103,8 +103,9 @@ async fn check_budget(app: &App, request: PayoutRequest) -> Result<(), Problem> 
     let plan = app.read_limited(freshness, &app.capacity.lists, move |state| state.plan_payout(&request));
     let PayoutPlan::New(payout, _) = plan.await?.body? else { return Ok(()) };
 
+    let open_ms = payout.until_ms.is_none().then_some(payout.time_ms);
     match payout.covering_rate() {
-        Some(rate) => Err(Problem::addresses_missing(payout.without_address.points.0, &rate)),
+        Some(rate) => Err(Problem::addresses_missing(payout.without_address.points.0, &rate, open_ms)),
         None => Ok(()),
     }
 }

@@ -5,7 +5,6 @@ use api::view::{PayoutView, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::State as Cluster;
-use kernel::base::plain;
 use kernel::points::address::PayoutAddress;
 use kernel::points::payout::{Payout, PayoutRow, Share};
 use kernel::{Operation, Rejection, Reply};
@@ -36,8 +35,9 @@ pub async fn return_rows(
 ) -> Result<ChangeResponse<ReturnAnswer>, Problem> {
     let request = (name.clone(), body.clone());
     let ReturnPayoutBody { address, dry_run, reason } = body;
-    let address =
-        address.as_deref().map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
+    // People copy addresses from the CSV export, which puts a `'` before some.
+    let address = address.as_deref().map(|text| text.strip_prefix('\'').unwrap_or(text));
+    let address = address.map(PayoutAddress::parse).transpose().map_err(|error| bad_field("address", error))?;
 
     let change = PlannedChange::new(&app, by, reason.clone(), dry_run, request).await?;
     let payout = find(&app, name, ReadLevel::Linearizable).await?.body;
@@ -103,12 +103,7 @@ async fn unreturned_rows(
 ) -> Result<Vec<(u32, PayoutRow)>, Problem> {
     let mut rows: Vec<_> = (0..u32::MAX).zip(read_all_rows(app, payout).await?).collect();
     if let Some(address) = address {
-        // People copy addresses from the CSV export, which puts a `'` before some.
-        let is_exact = rows.iter().any(|(_, row)| row.address == address);
-        rows.retain(|(_, row)| match is_exact {
-            true => row.address == address,
-            false => plain::address_for_spreadsheet(row.address.as_str()) == address.as_str(),
-        });
+        rows.retain(|(_, row)| row.address == address);
         if rows.is_empty() {
             let detail = format!("the payout {} has no row with the address {address}", payout.name);
             return Err(Problem::new(Code::NotInPayout, detail));

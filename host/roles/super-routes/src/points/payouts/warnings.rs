@@ -42,7 +42,8 @@ pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutW
 
     let has_budget = payout.price.as_ref().is_some_and(|price| price.basis == Basis::Budget);
     if has_budget && payout.waiting_points().0 > 0 {
-        let rate = payout.covering_rate().map(|rate| format!(" At the rate {rate}, this budget covers all points."));
+        let rate =
+            payout.covering_rate().map(|rate| format!(" At the rate {rate}, this budget covers all points so far."));
         let text = format!(
             "This payout leaves {} waiting. Under a budget, points that wait do not keep the price of their period: they \
              share a later budget. A rate pays equal points equally.{}",

@@ -92,7 +92,7 @@ impl Export {
 
         let total = payout.points.saturating_add(payout.points_without_row).unsigned_abs();
         match price.and_then(|price| price.covering_rate(total)) {
-            Some(rate) => Err(addresses_missing(payout.points_without_address, &rate)),
+            Some(rate) => Err(addresses_missing(payout.points_without_address, &rate, None)),
             None => Ok(()),
         }
     }
