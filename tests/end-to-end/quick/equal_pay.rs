@@ -32,7 +32,7 @@ fn a_budget_waits_for_all_addresses_at_the_close_and_at_the_export() {
 
     // The hint keeps its promise although more points are earned meanwhile.
     wait_for_rounds(&site.api, 3);
-    let terms = text.split('`').nth(text.split('`').position(|part| part.starts_with("--rate")).unwrap()).unwrap();
+    let terms = &format!("--rate {} --until {}", word_after(&text, "--rate "), word_after(&text, "--until "));
     site.run_ok(&words(&format!("payout close a --after none {terms} --decimals 2 --yes")));
     let closed = get(&site.api, "/v1/payouts/a");
     let points = closed["points"].as_f64().unwrap() + closed["points_without_row"].as_f64().unwrap();
@@ -89,8 +89,12 @@ fn a_refused_claim_keeps_its_sequence_also_with_an_owner_key_or_in_a_file() {
     wait_until_paid(&site.api, &node.name);
     let api = format!("--api {}", site.api);
 
+    // The node's points do not cover the fee of a new wallet.
+    node.run_ok(&words("key new shop.key"));
+    let to = format!("--to {}", node.run_ok(&words("key show shop.key")).trim());
+
     let repeats_itself = |keys: &str| {
-        let (_, first) = refusal(node, &format!("claim {keys} {api} --yes"));
+        let (_, first) = refusal(node, &format!("claim {keys} {to} {api} --yes"));
         assert!(first.contains("[nothing_to_pay]") && first.contains("--sequence"), "{first}");
         let repetition = first.split_once("repeats it: `pingward ").unwrap().1.split('`').next().unwrap();
         let (_, second) = refusal(node, repetition);
@@ -98,7 +102,7 @@ fn a_refused_claim_keeps_its_sequence_also_with_an_owner_key_or_in_a_file() {
     };
     repeats_itself("--key node.key");
 
-    node.run_ok(&words(&format!("claim --key node.key {api} --sign-only claim.json")));
+    node.run_ok(&words(&format!("claim --key node.key {to} {api} --sign-only claim.json")));
     let (_, text) = refusal(node, &format!("submit claim.json {api} --yes"));
     assert!(text.contains("submit the same file again") && text.contains("same --sequence"), "{text}");
 

@@ -43,10 +43,11 @@ impl Problem {
         let waiting = pluralize(&points, "point waits", "points wait");
         let detail = format!("{waiting} for an address, and would get nothing of this budget");
 
-        let until = open_ms.map(|ms| format_utc(ms).replace(' ', "T"));
-        let mut terms = ActionKind::Rate.of([rate]);
+        // A time in whole seconds could lie before the end of the last payout.
+        let until = open_ms.map(|ms| format_utc(ms).replace(' ', "T").replace('Z', &format!(".{:03}Z", ms % 1_000)));
+        let mut terms = hint![ActionKind::Rate.of([rate])];
         if let Some(until) = &until {
-            terms = terms.with(ActionKind::Until.of([until]));
+            terms = hint![terms, " and ", ActionKind::Until.of([until])];
         }
         let hint = hint![
             "use ",

@@ -160,8 +160,8 @@ fn parse_reading(name: &str, text: &str, has_decimal_commas: bool) -> Result<i64
         Ok(millionths) => Ok(millionths),
         // In a cluster too, the policy sees such a reading as missing.
         Err(ReadingError::OutOfBounds) => Ok(MISSING),
-        // Such as `NaN` or `#DIV/0!`. A number in another form, such as `21.4 C`, would cost the whole column.
-        Err(ReadingError::NotANumber) if !begins_like_number(text) => Ok(MISSING),
+        // A number in another form, such as `21.4 C`, would cost the whole column, so it is an error.
+        Err(ReadingError::NotANumber) if has_no_number(text) => Ok(MISSING),
         Err(error @ ReadingError::NotANumber) => Err(Failure::new(
             format!("the reading `{name}` is {}, which is {error}", quote(text)),
             "write it with a decimal point and without a unit; leave the cell empty if the reading is missing",
@@ -169,8 +169,9 @@ fn parse_reading(name: &str, text: &str, has_decimal_commas: bool) -> Result<i64
     }
 }
 
-fn begins_like_number(text: &str) -> bool {
-    text.trim_start_matches(['+', '-', '\u{2212}', '.', ',']).starts_with(char::is_numeric)
+/// Such as `NaN`, `n/a`, or a spreadsheet's `#DIV/0!` and `Err:502`.
+fn has_no_number(text: &str) -> bool {
+    !text.contains(char::is_numeric) || text.starts_with('#') || text.starts_with("Err:")
 }
 
 fn parse_data(text: &str) -> Option<u64> {

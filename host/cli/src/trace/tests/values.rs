@@ -58,6 +58,7 @@ fn the_first_selected_round_has_the_values_of_earlier_changes() {
 #[test]
 fn a_cell_that_is_no_number_is_reported() {
     assert_rejected("node,round,reading.temp\na,1,21.4C\n", "", "the reading `temp` is `21.4C`", "decimal point");
+    assert_rejected("node,round,reading.temp\na,1,\u{2013}3.5\n", "", "the reading `temp` is", "decimal point");
     assert_rejected("node,round,reading.pm2.5\na,1,7\n", "", "`pm2.5` is not a name", "rename");
     assert_rejected("node,time,data\na,2600-01-01 00:00:00,7\n", "", "after the year 2526", "time");
 

@@ -48,7 +48,7 @@ const someRows = (title, rows, total) =>
 const budgetQuestion = ({ covering_rate: rate, without_address: waiting }) =>
   rate &&
   html`<${Notice} tone="bad" title="The whole budget would go to the nodes that have an address"
-      hint="It reserves nothing for ${describeShare(waiting)}. A price of ${rate} per point covers all points." />
+      hint="It reserves nothing for ${describeShare(waiting)}. A price of ${rate} per point covers all points of this preview." />
     <label class="consent"><input name="despite" type="checkbox" required />Close the payout despite the warning</label>`;
 
 function Preview({ preview }) {
