@@ -91,7 +91,7 @@ pub struct Nodes {
 
 #[derive(Debug, Subcommand)]
 enum NodesChange {
-    Set(SetNode),
+    Set(Box<SetNode>),
     Remove(RemoveNodes),
 }
 
