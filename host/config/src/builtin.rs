@@ -84,7 +84,8 @@ pub static ALL: [Builtin; 25] = [
     builtin!(Check, "check-dns"),
 ];
 
-/// Released components that an earlier compiler has built from the present source. When that source changes, move the line to [`EARLIER_VERSIONS`].
+/// Released components that have the keys of the present one, and decide like it. When either changes, move the line to
+/// [`EARLIER_VERSIONS`].
 const EARLIER_BUILDS: &[(&str, &str)] = &[
     ("ban-strikes", "sha256:e6f0b0dc0a1fb839b8e5fe27ed16b82c37541eddadf3b00b59d397f1364a71bb"),
     ("ban-uptime", "sha256:428aaafde01365eda976fd5dac5dfe17abe2d2af159bfa68a174275bf5222bd3"),
@@ -99,6 +100,8 @@ const EARLIER_BUILDS: &[(&str, &str)] = &[
     ("owner-cap", "sha256:ab2c24cd56702ada8360658db3f3c9bf2010b593a6c4a1067af27c2d9938f509"),
     ("oxen-credit", "sha256:419f57437b6abb5ef1dad45e91defcbfaa214c79bd8df6ec1fe14c07ad058d7d"),
     ("reward-flat", "sha256:9322b6c84e6c8ba5e20d127920cbe00eb5a6e8c8a8892bf81b952dd27fd84684"),
+    ("reward-table", "sha256:d3750909ba6f2dc4863be479b8de61207e74b468ab30d5951dc0456d69c59058"),
+    ("reward-table", "sha256:c33441b8aac1f99f243c8064213d18bfe56e6b76451c151db262b9f5441c179d"),
     ("ripe-atlas", "sha256:380a7c9c69e58d7d9274f7aa3ea9fad5e198b68ef55fb794ea494cc77b1d1893"),
     ("rpc-ban", "sha256:d6f8f4921e140d10693d08f12cd70ec9d39f8d2ab71b1e378fb7df9bc4cbb248"),
     ("rpc-lag", "sha256:8b32b9f2771044be78a5f675448daf52a0ff48409e675eb483135c589b90affc"),
@@ -110,7 +113,7 @@ const EARLIER_BUILDS: &[(&str, &str)] = &[
     ("work-share", "sha256:779e51d0a21e5573f9275a00d9b2ccad6443987c524c4390308641e9c37cc6cf"),
 ];
 
-/// Released components whose source has changed since.
+/// Released components whose keys or decisions have changed since.
 const EARLIER_VERSIONS: &[(&str, &str)] = &[
     ("ban-strikes", "sha256:b88e651524993195336341bf23f33718f26a6ac7ed0184b10e726114c51d4210"),
     ("ban-strikes", "sha256:f1b3ba333d76d255c66c27eea04173a3911fda7a038df1c9c71f916dec7a3d7e"),
@@ -136,8 +139,6 @@ const EARLIER_VERSIONS: &[(&str, &str)] = &[
     ("reward-table", "sha256:c1159f3df65a27aa0560918796539ac1e1079b72a9d258644ce89a5f58d78828"),
     ("reward-table", "sha256:c1e811daec6f8174aa39c581611b6d2854e9e42eb2f2af3c843ecadfb14d1679"),
     ("reward-table", "sha256:b546a5b4d55b8e9d7646c73a6fbd99736d8d0dee92dabfb7301b0bd94c190b57"),
-    ("reward-table", "sha256:c33441b8aac1f99f243c8064213d18bfe56e6b76451c151db262b9f5441c179d"),
-    ("reward-table", "sha256:d3750909ba6f2dc4863be479b8de61207e74b468ab30d5951dc0456d69c59058"),
     ("ripe-atlas", "sha256:936c1ada7178d224565978bbfcffba93bdc353666f85cf12268540d43a6c6064"),
     ("rpc-ban", "sha256:e6637dcfdc001e1f52833d9a02ba3d87bc471ffd6469f8decb6ec9fb9dcbc17f"),
     ("rpc-ban", "sha256:9f8d08ed2c188fbd8a54d73aabf317967c586e023860048c1f60d4b970ced734"),

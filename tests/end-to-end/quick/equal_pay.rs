@@ -18,7 +18,7 @@ fn word_after<'a>(text: &'a str, before: &str) -> &'a str {
 }
 
 #[test]
-fn a_budget_waits_for_all_addresses_at_the_close_and_at_the_export() {
+fn a_budget_waits_for_all_addresses() {
     let folder = tempfile::tempdir().unwrap();
     let (site, _super) = start_super(folder.path(), "");
     let followers = start_followers(&site, folder.path(), 2);
@@ -45,9 +45,8 @@ fn a_budget_waits_for_all_addresses_at_the_close_and_at_the_export() {
     wait_for_rounds(&site.api, 2);
     site.run_ok(&words("payout close c --after b --yes"));
     let (code, text) = refusal(&site, "payout export c --budget 900 --decimals 2");
-    assert!(code == 1 && text.contains("wait for an address"), "{text}");
+    assert!(code == 0 && text.contains("had no address"), "{text}");
     site.run_ok(&words(&format!("payout export c --rate {} --decimals 2", word_after(&text, "--rate "))));
-    assert!(site.run_ok(&words("payout export c --budget 900 --decimals 2 --accept-warnings")).contains(",900"));
 
     assert_eq!(run_err(&site.folder, &words("payout return c --yes")).0, 2, "an empty variable returns no row");
 }

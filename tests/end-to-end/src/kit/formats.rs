@@ -14,7 +14,7 @@ use self::checks::contains_fields;
 pub use self::checks::{
     assert_audit_confirms, assert_points_kept, assert_rounds_kept, assert_supers_agree, group_members, wait_for_level,
 };
-use super::{Process, Site, get, try_get, until};
+use super::{Process, Site, get, request, try_get, until};
 
 fn formats_folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("formats")
@@ -96,7 +96,10 @@ fn check_payout(format: &Path, site: &Site) {
     let name = was["payout"]["name"].as_str().unwrap();
     let other_terms = super::run_err(&site.folder, &["payout", "close", name, "--minimum", "987654", "--yes"]).1;
     assert!(other_terms.contains("[other_terms]"), "{other_terms}");
-    let now = get(&site.api, &format!("/v1/payouts/{name}/rows"));
+    let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
+    let as_admin = [("authorization", &*format!("Bearer {}", token.trim()))];
+    let now = request(&site.api, "GET", &format!("/v1/payouts/{name}/rows"), &as_admin, b"").unwrap();
+    let now: Value = serde_json::from_str(&now.text).unwrap();
     assert!(!was["rows"].as_array().unwrap().is_empty());
     assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");
 
@@ -125,7 +128,9 @@ pub fn check_format(number: u32) {
     eprintln!("checking format {number}");
     let format = formats_folder().join(number.to_string());
     let folder = tempfile::tempdir().unwrap();
-    let stored_settings = expected(&format, "settings")["settings"].take();
+    let mut stored_settings = expected(&format, "settings")["settings"].take();
+    // The upgrade hides the addresses.
+    stored_settings.as_object_mut().unwrap().remove("payouts.hide_addresses");
     let site = site_with_settings(folder.path(), &stored_settings);
     let running = start(&format, &site);
     // A payment can overwrite a stored value that differs from the derived one, so audit before it too.
@@ -137,6 +142,9 @@ pub fn check_format(number: u32) {
     assert!(contains_fields(&bans["bans"], &expected(&format, "bans")["bans"]), "{bans}");
     let settings = get(&site.api, "/v1/settings");
     assert!(contains_fields(&settings["settings"], &stored_settings), "{settings}");
+    until("hidden addresses", || {
+        (get(&site.api, "/v1/settings")["settings"]["payouts.hide_addresses"] == true).then_some(())
+    });
     if format.join("expected/outages.json").exists() {
         let was = expected(&format, "outages");
         let outages = get(&site.api, &format!("/v1/outages?node={}", was["outages"][0]["node"].as_str().unwrap()));

@@ -141,13 +141,6 @@ fn terms_pairs(terms: &PayoutTerms) -> [(&'static str, Option<String>); 3] {
     ]
 }
 
-/// The super's refusal of a budget, for a command that knows its cause without asking.
-fn addresses_missing(points: i64, rate: &str, open_ms: Option<u64>) -> Failure {
-    let problem = Problem::addresses_missing(points, rate, open_ms);
-    let failure = Failure::new(&problem.detail, problem.effective_hint().to_string()).with_code(problem.code);
-    problem.more.into_iter().fold(failure, |failure, (name, value)| failure.with(&name, value))
-}
-
 fn warnings_text(warnings: &[PayoutWarning]) -> String {
     warnings.iter().map(|warning| format!("\n{}", sentence(&format!("warning: {}", warning.text), 2))).collect()
 }

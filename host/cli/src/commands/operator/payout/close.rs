@@ -1,7 +1,7 @@
 //! `payout close`: shows what would be paid, asks, and closes the payout.
 
 use api::kinds::PayoutWarningCode;
-use api::problem::Code;
+use api::problem::{Code, Problem};
 use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutRowView};
 use clap::{ArgGroup, Args};
 use commands::client::{ApiClient, decode};
@@ -18,8 +18,8 @@ use kernel::points::payout::PayoutError;
 use serde_json::Value;
 
 use super::{
-    PREVIEW_ROWS, ROUTE, addresses_missing, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable,
-    row_name, rows_text, terms_pairs, warnings_text,
+    PREVIEW_ROWS, ROUTE, first_rows_text, known_pairs, payout_name, points_to_nodes, repeatable, row_name, rows_text,
+    terms_pairs, warnings_text,
 };
 
 /// How often a command that asks nobody starts again because its preview is outdated.
@@ -98,12 +98,16 @@ impl Close {
         decode::<PayoutAnswer>(&answer)?.preview.map_or(Ok(()), |preview| self.check_budget(&preview))
     }
 
+    /// Gives the super's refusal of a budget, before anybody is asked to confirm it.
     fn check_budget(&self, preview: &PayoutPreview) -> Result<(), Failure> {
         let Some(rate) = preview.covering_rate.as_ref().filter(|_| !self.accept.accepts_concerns()) else {
             return Ok(());
         };
         let open_ms = preview.terms.until_ms.is_none().then_some(preview.time_ms);
-        Err(addresses_missing(preview.without_address.points, rate, open_ms))
+        let problem = Problem::addresses_missing(preview.without_address.points, rate, open_ms);
+
+        let failure = Failure::new(&problem.detail, problem.effective_hint().to_string()).with_code(problem.code);
+        Err(problem.more.into_iter().fold(failure, |failure, (name, value)| failure.with(&name, value)))
     }
 
     /// The rows of each list in the preview.

@@ -15,7 +15,7 @@ use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
 use serde::Serialize;
 
 use self::files::Written;
-use self::prices::has_points;
+use self::prices::{has_points, unequal_budget};
 use super::merkle::MerkleFile;
 use super::sheet::{Table, lines_of, safe_files};
 use super::{known_pairs, payout_name, rows};
@@ -63,9 +63,6 @@ pub struct Export {
     /// For a payout without a price: divide this amount, such as 5000 or 0.25, in proportion to the points
     #[arg(long, value_name = "TOKENS")]
     budget: Option<String>,
-    /// Divide --budget although the payout has left points waiting for an address
-    #[arg(long, requires = "budget", conflicts_with = "rate")]
-    accept_warnings: bool,
     /// The decimals of the currency, which --rate and --budget need: 2 for euros, 6 for USDC, 18 for ether
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(..=i64::from(MAX_DECIMALS)))]
     decimals: Option<u8>,
@@ -156,7 +153,6 @@ impl Export {
         let mut payouts = if self.cumulative { rows::earlier(&api, &payout).await? } else { Vec::new() };
         payouts.push(payout.clone());
         let prices = self.prices(&payouts)?;
-        self.check_budget(&payout, prices.each.last().and_then(Option::as_ref))?;
 
         let mut sheet = Sheet::new(prices.decimals);
         let mut add = |rows: &rows::Rows, price: Option<&Price>| {
@@ -173,6 +169,10 @@ impl Export {
         let has_price = prices.each.iter().any(Option::is_some);
         let Contents { files, root, left_out } = self.contents(&sheet, has_price)?;
         let Written { files, removed } = self.write(&files)?;
+
+        if let Some(warning) = price.and_then(|price| unequal_budget(&payout, price)) {
+            note(&warning);
+        }
 
         let tokens = |units| sheet.decimals.format(units);
         let budget = price.filter(|price| price.budget().is_some());

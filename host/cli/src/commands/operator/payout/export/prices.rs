@@ -2,9 +2,9 @@
 
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
+use commands::text::pluralize;
 use kernel::points::amounts::{Basis, Decimals, Price};
 
-use super::super::addresses_missing;
 use super::Export;
 
 /// The prices of an export. In a cumulative one, a stored price may have other decimals than the export.
@@ -18,6 +18,20 @@ pub struct Prices {
 /// Whether a payout has rows that are not returned. The price of any other one does not matter.
 pub fn has_points(payout: &PayoutView) -> bool {
     payout.points > payout.returned.points
+}
+
+/// Warns of a budget that is given only at the export, if the payout has left points waiting for an address. It is no
+/// refusal, because the payout is closed, and its budget may be paid already.
+pub fn unequal_budget(payout: &PayoutView, price: &Price) -> Option<String> {
+    if payout.points_without_address == 0 || payout.terms.budget.is_some() {
+        return None;
+    }
+
+    let rate = price.covering_rate(payout.points.saturating_add(payout.points_without_row).unsigned_abs())?;
+    let waiting = pluralize(&payout.points_without_address, "point", "points");
+    Some(format!(
+        "warning: {waiting} had no address, and got nothing of this budget; `--rate {rate}` covers all points"
+    ))
 }
 
 impl Export {
@@ -82,19 +96,6 @@ impl Export {
             return Err(Failure::usage(message, format!("add {}{decimals}{rate}", lacking.join(" "))));
         }
         Ok(Prices { decimals, each })
-    }
-
-    /// A budget that is given only now has the rule of one that is given at the close. `price` is that of the export.
-    pub(super) fn check_budget(&self, payout: &PayoutView, price: Option<&Price>) -> Result<(), Failure> {
-        if payout.points_without_address == 0 || payout.terms.budget.is_some() || self.accept_warnings {
-            return Ok(());
-        }
-
-        let total = payout.points.saturating_add(payout.points_without_row).unsigned_abs();
-        match price.and_then(|price| price.covering_rate(total)) {
-            Some(rate) => Err(addresses_missing(payout.points_without_address, &rate, None)),
-            None => Ok(()),
-        }
     }
 
     /// The budget that the options give to each payout.
