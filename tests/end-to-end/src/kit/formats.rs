@@ -98,7 +98,9 @@ fn check_payout(format: &Path, site: &Site) {
     assert!(other_terms.contains("[other_terms]"), "{other_terms}");
     let token = std::fs::read_to_string(site.folder.join("data/admin.token")).unwrap();
     let as_admin = [("authorization", &*format!("Bearer {}", token.trim()))];
-    let now = request(&site.api, "GET", &format!("/v1/payouts/{name}/rows"), &as_admin, b"").unwrap();
+    // A visitor has stored the answer, and could read the addresses only before they were hidden.
+    let headers: &[_] = if was["rows"][0]["address"] == "hidden" { &[] } else { &as_admin };
+    let now = request(&site.api, "GET", &format!("/v1/payouts/{name}/rows"), headers, b"").unwrap();
     let now: Value = serde_json::from_str(&now.text).unwrap();
     assert!(!was["rows"].as_array().unwrap().is_empty());
     assert!(["payout", "rows"].iter().all(|part| contains_fields(&now[*part], &was[*part])), "{now}, was {was}");
