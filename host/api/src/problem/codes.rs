@@ -258,8 +258,8 @@ codes! {
         "use another name, or repeat the earlier request unchanged";
     NothingToPay "nothing_to_pay" 409 "there is nothing to pay",
         "nothing is earned, or the amount does not cover the fee of a new wallet",
-        "wait until the node has earned enough, and claim no less than the error names. Retry with the same sequence, \
-         because a copy that got no answer may still be paid";
+        "wait until the node has earned enough, and claim at least the amount that the error names. Retry with the same \
+         sequence, because a copy that got no answer may still be paid";
     Insufficient "insufficient" 409 "the wallet's balance is too low",
         "the cost is above the wallet's balance: this copy of the request was refused, and no sequence is used up",
         "claim earned points into this wallet first, or ask for less; ", ShowAccount.in_full(), " shows the balance. \

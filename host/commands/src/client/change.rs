@@ -76,8 +76,8 @@ impl ApiClient {
             return answer;
         }
 
-        let hint =
-            "the request may have been carried out: look at `pingward events --kinds change` before you repeat it";
+        let hint = "the request may have been carried out: look at `pingward events --kinds change`, with the same \
+             --config or --token-file, before you repeat it";
         Err(Failure { hint: Some(hint.into()), ..lost })
     }
 }

@@ -23,7 +23,8 @@ const RECENT: usize = 20;
 /// Show recent events, and with --follow also new ones
 ///
 /// Events report rounds, changes of standing, bans, claims, records, policies, leaders and operators' changes. A
-/// follower's events show only its own results. With --output json, each event is one line of JSON.
+/// follower's events show only its own results. With --output json, each event is one line of JSON. Events about
+/// operators and join tokens need --token-file or the super's --config.
 ///
 /// With --follow, the command reconnects after a lost connection, and shows the event `lagged` if it may have missed
 /// events. With several --api, the next node is used when one fails.

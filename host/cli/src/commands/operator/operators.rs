@@ -220,7 +220,7 @@ impl Revoke {
         let message = |answer: &Changed| match answer.changed.saturating_sub(1) {
             0 => format!("revoked the token of {name}"),
             others => format!(
-                "revoked the token of {name}, and {} that it had created; `pingward changes` names them",
+                "revoked the token of {name}, and {} that it had created; `pingward changes` names them to an operator",
                 pluralize(&others, "operator", "operators")
             ),
         };

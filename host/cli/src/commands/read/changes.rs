@@ -15,7 +15,7 @@ use commands::text::{Columns, name_or_key, time};
 /// Show the change log: what changed, by whom, when and why
 ///
 /// The column `by` has the name of an operator's token, or else says how the change was made. `super` is the super that
-/// received the request.
+/// received the request. Lines about operators and join tokens need --token-file or the super's --config.
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   pingward changes --limit 20
