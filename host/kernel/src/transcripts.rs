@@ -4,6 +4,8 @@
 //! Transcripts run at the newest feature level. Those in `earlier_levels` pin the behaviour of another one, and have that
 //! level in their names.
 //!
+//! `trails.txt` pins the state and the stored bytes after each command, which the output shows only in part.
+//!
 //! `.ci/generate transcripts` writes the output to the files. Review the difference before you commit it.
 
 mod checked_rounds;
@@ -26,15 +28,18 @@ use crate::FeatureLevel;
 #[test]
 fn transcripts_print_the_expected_output() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/transcripts");
-    let mut count = 0;
+    let mut trails = Vec::new();
     let mut levels = BTreeSet::new();
     for path in test_support::files(&root, "").into_iter().filter(|path| path.extension().is_none()) {
         let text = std::fs::read_to_string(&path).unwrap();
-        test_support::assert_snapshot("transcripts", &path, &replay(&text, &path, &mut levels));
-        count += 1;
+        let mut cluster = run::ScriptRunner::default();
+        test_support::assert_snapshot("transcripts", &path, &replay(&mut cluster, &text, &path, &mut levels));
+        trails.push(format!("{} {}\n", path.strip_prefix(&root).unwrap().display(), cluster.world.trail));
     }
 
-    assert!(count >= 25, "{count} transcripts");
+    assert!(trails.len() >= 25, "{} transcripts", trails.len());
+    trails.sort();
+    test_support::assert_snapshot("transcripts", &root.join("trails.txt"), &trails.concat());
     for level in (0..=FeatureLevel::NEWEST.0).map(FeatureLevel) {
         assert!(
             levels.contains(&level),
@@ -44,10 +49,9 @@ fn transcripts_print_the_expected_output() {
 }
 
 /// Runs a transcript, and returns it with the output of its commands. Adds their feature levels to `levels`.
-fn replay(text: &str, path: &Path, levels: &mut BTreeSet<FeatureLevel>) -> String {
+fn replay(cluster: &mut run::ScriptRunner, text: &str, path: &Path, levels: &mut BTreeSet<FeatureLevel>) -> String {
     assert!(text.starts_with("# "), "{}: the first line must explain the purpose", path.display());
 
-    let mut cluster = run::ScriptRunner::default();
     let mut printed = Vec::new();
     for block in text.trim_end().split("\n\n") {
         let commands = block.lines().take_while(|line| *line != "---");

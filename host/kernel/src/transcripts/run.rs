@@ -48,7 +48,7 @@ use crate::{
 /// A transcript in progress.
 #[derive(Default)]
 pub(crate) struct ScriptRunner {
-    world: World,
+    pub world: World,
     /// The idempotency key of the current command.
     key: Option<Digest>,
 }

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 
 use minicbor::{Decode, Encode};
 
+use crate::base::cbor::to_bytes;
 use crate::machine::attachment::Attachment;
 use crate::members::reliability::PastBlock;
 use crate::members::{Hot, Profile};
@@ -18,7 +19,7 @@ use crate::records::usage::{Usage, UsageKey};
 use crate::records::validators::Validators;
 use crate::{ChangeLogEntry, Digest, LogIndex, MemberNumber, Meta, NodeId, RowWrite, State};
 
-/// The latest row of each key. Rows of history are left out.
+/// The latest row of each key. Of history, only a digest is kept.
 #[derive(Clone, Default)]
 pub(crate) struct StoredRows {
     meta: Option<Box<Meta>>,
@@ -39,6 +40,7 @@ pub(crate) struct StoredRows {
     attachments: BTreeMap<LogIndex, std::sync::Arc<Attachment>>,
     payouts: BTreeMap<u32, Box<Payout>>,
     pub payout_rows: BTreeMap<u32, std::sync::Arc<[PayoutRow]>>,
+    history: Digest,
 }
 
 impl StoredRows {
@@ -70,15 +72,39 @@ impl StoredRows {
                     );
                 }
                 RowWrite::PayoutRows(number, rows) => put(&mut self.payout_rows, number, Some(rows)),
-                RowWrite::Round(_)
-                | RowWrite::Move(_)
-                | RowWrite::Line(_)
-                | RowWrite::Change(_)
-                | RowWrite::Outage(_)
-                | RowWrite::PastOwner(_)
-                | RowWrite::Ban(_) => {}
+                RowWrite::Round(row) => self.add_history(&row),
+                RowWrite::Move(row) => self.add_history(&row),
+                RowWrite::Line(row) => self.add_history(&row),
+                RowWrite::Change(row) => self.add_history(&row),
+                RowWrite::Outage(row) => self.add_history(&row),
+                RowWrite::PastOwner(row) => self.add_history(&row),
+                RowWrite::Ban(row) => self.add_history(&row),
             }
         }
+    }
+
+    fn add_history(&mut self, row: &impl Encode<()>) {
+        self.history = Digest::of(&to_bytes(&(self.history, row)));
+    }
+
+    /// The digest of all stored bytes.
+    pub(crate) fn digest(&self) -> Digest {
+        fn shared<K: Encode<()>, V: ?Sized + Encode<()>>(rows: &BTreeMap<K, std::sync::Arc<V>>) -> Vec<u8> {
+            rows.iter().flat_map(|(key, row)| to_bytes(&(key, &**row))).collect()
+        }
+
+        let tables = [
+            to_bytes(&(&self.meta, &self.profiles, &self.hot, &self.wallets, &self.slots, &self.policies)),
+            to_bytes(&(&self.uploads, &self.memory, &self.validators, &self.answered, &self.payouts, self.history)),
+            self.usage.iter().flat_map(|(key, usage)| to_bytes(&(key.day, key.author, usage))).collect(),
+            shared(&self.pasts),
+            shared(&self.components),
+            shared(&self.batches),
+            shared(&self.contents),
+            shared(&self.attachments),
+            shared(&self.payout_rows),
+        ];
+        Digest::of(&tables.concat())
     }
 
     /// The state that a node would load at its start.

@@ -42,6 +42,8 @@ pub(crate) struct World {
     sequences: BTreeMap<NodeId, (u32, u64)>,
     /// The balance of each account, as the sum of all ledger lines and the pay of all rounds.
     balances: BTreeMap<Account, i64>,
+    /// A digest of the state and of the stored rows after each command so far.
+    pub trail: Digest,
 }
 
 /// The observations of a simulated round. Members that are neither `down` nor `unknown` are up.
@@ -108,6 +110,7 @@ impl World {
         let outcome = self.apply_quickly(command);
         check_encoding(&outcome.writes);
         self.check_consistency();
+        self.trail = Digest::of(&[self.trail.0, self.state.digest().0, self.stored_rows.digest().0].concat());
         outcome
     }
 
