@@ -2,10 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use base64::Engine as _;
-use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use kernel::signed_requests::Proof;
+use base64::{Engine as _, alphabet};
+use kernel::model::access::Proof;
 use kernel::{NodeId, ParseIdError, Signature};
 use serde::{Deserialize, Serialize};
 

@@ -1,8 +1,8 @@
 //! The kinds of events, and the data of those that are not a [`view`](crate::view).
 
-use kernel::points::payout::Payout;
-use kernel::policies::interface::Slot;
-use kernel::round::Presence;
+use kernel::model::points::Payout;
+use kernel::model::policies::Slot;
+use kernel::model::rounds::Presence;
 use kernel::{Digest, NodeId, PolicyEventKind, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

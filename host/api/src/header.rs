@@ -3,7 +3,7 @@
 use std::fmt;
 
 use kernel::base::limits::{RECORD_BODY, RECORD_HEADER};
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use kernel::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

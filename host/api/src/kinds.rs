@@ -1,7 +1,7 @@
 //! The values of fields that name a kind or a state, where the kernel has no enum for them.
 
+use kernel::model::rounds::{Condition, Observation, RoundFacts};
 use kernel::named_enum;
-use kernel::round::facts::{Condition, Observation, RoundFacts};
 
 use crate::view::CauseKind;
 

@@ -220,8 +220,7 @@ pub fn table() -> ProblemTable {
 mod tests {
     use std::collections::BTreeSet;
 
-    use kernel::members::HelloRejection;
-    use kernel::members::admission::AdmissionError;
+    use kernel::model::members::{AdmissionError, HelloRejection};
 
     use super::*;
 

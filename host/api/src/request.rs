@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -5,11 +5,12 @@ use std::fmt::Write as _;
 use config::PolicySource;
 use jiff::Timestamp;
 use kernel::RoundId;
-pub use kernel::base::format::format_utc;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use crate::action::{ActionKind, Hint};
 use crate::hint;
+
+pub use kernel::base::format::format_utc;
 
 /// A text as one argument of a command that people paste into a shell.
 pub fn shell_word(text: &str) -> String {

@@ -4,7 +4,18 @@ use std::borrow::Cow;
 use std::fmt;
 use std::ops::Deref;
 
-use kernel::round::Presence;
+use kernel::model::access::{OperatorRole, TrustedRole};
+use kernel::model::checks::{CheckMode, CheckOutcome, Transport};
+use kernel::model::members::WarningCause;
+use kernel::model::policies::{FaultKind, Slot};
+use kernel::model::restore::Subject;
+use kernel::model::rounds::{Condition, Exception, ExcuseKind, Observation, Presence};
+use kernel::replay::history_reach::Purpose;
+use kernel::rules::members::list::sync::RowEffect;
+use kernel::rules::members::owner::objection::ObjectionStatus;
+use kernel::rules::members::reliability::NoForecast;
+use kernel::rules::policies::IncomingMemory;
+use kernel::rules::rounds::welcome::ScheduledKind;
 use kernel::{Digest, NodeId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -183,7 +194,7 @@ macro_rules! by_name {
     };
 }
 
-impl AsText for kernel::checks::CheckMode {
+impl AsText for CheckMode {
     fn to_text(self) -> Cow<'static, str> {
         Cow::Borrowed(self.name())
     }
@@ -208,32 +219,32 @@ by_name! {
     kernel::LineKind,
     kernel::PolicyEventKind,
     kernel::Standing,
-    kernel::checks::exchange::Transport,
-    kernel::checks::result::CheckOutcome,
-    kernel::history_reach::Purpose,
-    kernel::members::list::sync::RowEffect,
-    kernel::members::owner::objection::ObjectionStatus,
-    kernel::members::reliability::NoForecast,
-    kernel::members::warning::WarningCause,
-    kernel::members::welcome::ScheduledKind,
-    kernel::operator::names::OperatorRole,
-    kernel::policies::IncomingMemory,
-    kernel::policies::interface::FaultKind,
-    kernel::policies::interface::Slot,
+    Transport,
+    CheckOutcome,
+    Purpose,
+    RowEffect,
+    ObjectionStatus,
+    NoForecast,
+    WarningCause,
+    ScheduledKind,
+    OperatorRole,
+    IncomingMemory,
+    FaultKind,
+    Slot,
     kernel::replay::shadow::StopReason,
     kernel::replay::worst::Side,
-    kernel::round::blame::ExcuseKind,
-    kernel::round::facts::Condition,
-    kernel::round::facts::Observation,
-    kernel::settlement::exceptions::Exception,
-    kernel::supers::permits::TrustedRole,
-    kernel::supers::restore::report::Subject,
+    ExcuseKind,
+    Condition,
+    Observation,
+    Exception,
+    TrustedRole,
+    Subject,
 }
 
 #[cfg(test)]
 mod tests {
     use kernel::Standing;
-    use kernel::checks::CheckMode;
+    use kernel::model::checks::CheckMode;
     use serde_json::json;
 
     use super::*;

@@ -18,17 +18,19 @@ use std::path::Path;
 use clap::Args;
 use commands::failure::Failure;
 use commands::files::read_text;
-pub use commands::skipped_lines::SkippedLines;
 use commands::spreadsheet::{ambiguous_weight, begins_with_formula_error, json_without_first_comments, without_fences};
 use kernel::base::text::trim_copied;
-use kernel::checks::service::Endpoint;
-use kernel::members::labels::WEIGHT;
-use kernel::members::list::rows::{InputRow, ListRow, has_unchecked_scheme, intended_place, prepare};
+use kernel::model::checks::Endpoint;
+use kernel::model::members::ListRow;
+use kernel::model::members::labels::WEIGHT;
+use kernel::rules::members::list::rows::{InputRow, has_unchecked_scheme, intended_place, prepare};
+
+use self::skipped::Reason;
 
 pub use self::columns::names;
 pub use self::hosts::ascii_host_hint;
-use self::skipped::Reason;
 pub use self::skipped::unusable_rows;
+pub use commands::skipped_lines::SkippedLines;
 
 /// Maximum size of a file, which is also that of a request that syncs a list.
 const FILE_BYTES: u64 = 32 << 20;

@@ -3,7 +3,7 @@
 use config::{Config, PolicySource, Role};
 use futures_util::future::BoxFuture;
 use kernel::Settings;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use server::Options;
 
 use crate::failure::Failure;

@@ -11,13 +11,14 @@ mod sheet;
 
 use kernel::base::decimal::Decimal;
 use kernel::base::plain;
-use kernel::members::labels::WEIGHT;
-use kernel::members::labels::numbers::NumberProblem;
+use kernel::model::members::labels::WEIGHT;
+use kernel::rules::members::labels::numbers::NumberProblem;
 use serde_json::value::RawValue;
+
+use crate::files::unify_line_ends;
 
 pub use self::rows::{ROW_BYTES, Row, Rows, TableError};
 pub use self::sheet::{Line, SEPARATORS, Sheet};
-use crate::files::unify_line_ends;
 
 /// How to fix a row with too many cells. Quotes alone would not help a number such as `1,200`, which has two meanings.
 pub const EXTRA_CELLS_HINT: &str = "put text with a separator in quotes, and write numbers without commas";

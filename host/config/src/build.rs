@@ -6,10 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use kernel::Settings;
-use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::service::Service;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::{CheckMode, Service, Transport};
+use kernel::model::policies::Slot;
+use kernel::rules::records::budget::MEMORY_BYTES;
 
 use crate::keys::{self, Key};
 use crate::read::Values;
@@ -102,7 +101,7 @@ fn derive(values: &mut Values) -> Config {
         config.records.keep_bytes = 0;
     }
     if role == Role::Follower && config.storage == Storage::Memory && !values.is_set(&keys::KEEP_BYTES) {
-        config.records.keep_bytes = kernel::records::budget::MEMORY_BYTES;
+        config.records.keep_bytes = MEMORY_BYTES;
     }
 
     apply_settings(values, &mut config);

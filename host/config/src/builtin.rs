@@ -4,7 +4,7 @@
 use std::sync::OnceLock;
 
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// A policy that is part of the binary.
 #[derive(Clone, Copy, Debug)]

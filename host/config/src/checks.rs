@@ -38,10 +38,9 @@ pub(super) fn parse_ports(text: &str) -> Result<RangeInclusive<u16>, PortsError>
 mod tests {
     use std::path::Path;
 
-    use kernel::checks::CheckMode;
-    use kernel::checks::filter::Filter;
-    use kernel::checks::service::Service;
-    use kernel::policies::interface::Slot;
+    use kernel::model::checks::{CheckMode, Service};
+    use kernel::model::policies::Slot;
+    use kernel::observe::checks::filter::Filter;
 
     use super::*;
     use crate::{Config, ConfigError, parse};

@@ -19,9 +19,10 @@ use std::time::Duration;
 use ipnet::IpNet;
 use kernel::Settings;
 use kernel::base::limits::{PONG_ADDRESS_CHARS, REASON_BYTES, SUPER_FOLLOWERS};
-use kernel::checks::filter::{Filter, Network};
-use kernel::checks::service::{NAME_BYTES, Service};
-use kernel::policies::interface::Slot;
+use kernel::model::checks::Service;
+use kernel::model::checks::service::NAME_BYTES;
+use kernel::model::policies::Slot;
+use kernel::observe::checks::filter::{Filter, Network};
 use toml::de::DeValue;
 
 use crate::notify::Audience;

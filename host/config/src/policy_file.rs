@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use kernel::Settings;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use crate::read::Values;
 use crate::schema::{Scope, schema};

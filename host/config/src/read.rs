@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use kernel::model::policies::Slot;
 use kernel::nearest;
-use kernel::policies::interface::Slot;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

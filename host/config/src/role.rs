@@ -1,6 +1,6 @@
 //! The roles of nodes.
 
-use kernel::supers::permits::TrustedRole;
+use kernel::model::access::TrustedRole;
 
 kernel::named_enum! {
     /// What a node does.

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kernel::checks::secret::Secret;
+use kernel::observe::checks::secret::Secret;
 
 use crate::input::read_text;
 

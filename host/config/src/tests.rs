@@ -1,10 +1,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{NodeId, Settings};
 
 use super::*;
+use crate::{
+    Audience, Component, Config, ConfigError, DEFAULT_HISTORY_BYTES, DEFAULT_MAX_FOLLOWERS, PeerAddress, PolicyFile,
+    RecordsConfig, Role, TlsFiles, explain, json, load_complete, parse, parse_address, schema, template, value,
+};
 
 mod reference;
 

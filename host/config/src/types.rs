@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use ipnet::IpNet;
-use kernel::checks::filter::Network;
+use kernel::observe::checks::filter::Network;
 
 use crate::checks::parse_ports;
 use crate::notify::Audience;

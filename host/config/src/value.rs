@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::ops::Range;
 
 use kernel::base::text::trim_copied;
-use kernel::members::is_printable;
-use kernel::{Settings, is_name, readings};
+use kernel::model::members::{is_printable, readings};
+use kernel::{Settings, is_name};
 use toml::Spanned;
 use toml::de::DeValue;
 

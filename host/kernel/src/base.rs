@@ -10,6 +10,7 @@ pub mod hasher;
 pub mod id;
 pub mod limits;
 mod named_enum;
+pub mod node_table;
 pub mod plain;
 pub mod random;
 pub mod shared;

@@ -18,7 +18,10 @@
 pub mod audit;
 pub mod backtest;
 pub mod dry_run;
+pub mod history_reach;
+pub mod missed;
 pub mod outlook;
+pub mod preview;
 pub mod rehearsal;
 pub mod shadow;
 pub mod simulation;

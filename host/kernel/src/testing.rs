@@ -6,12 +6,12 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that is set up wrongly may panic")]
 
 use crate::base::limits::CHUNK_BYTES;
-use crate::members::list::sync::SyncPlan;
-use crate::members::owner::{OwnerAction, OwnerRequest};
-use crate::points::payout::PayoutRequest;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{Description, Policy, Slot};
-use crate::round::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
+use crate::model::members::{OwnerAction, OwnerRequest};
+use crate::model::points::PayoutRequest;
+use crate::model::policies::{Description, Policy, Slot};
+use crate::model::rounds::{Bits, OpenRound, PartialReport, Presence, Report, SeatReport};
+use crate::rules::members::list::sync::SyncPlan;
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::{
     Amount, AuthMethod, Chunk, Claim, ClusterId, Command, CreateCluster, Digest, Feature, FeatureLevel, Genesis, Ip,
     Join, LogIndex, NodeId, Operate, Operation, ProtocolVersion, RaiseLevel, Ready, Seat, Settings, Settle, Stage,
@@ -210,7 +210,7 @@ pub fn partial_report(cluster: &ClusterId, open: OpenRound, seat: Seat, members:
         level: FeatureLevel::NEWEST,
         holdings_digest: None,
         checks: None,
-        readings: crate::readings::ReadingColumns::default(),
+        readings: crate::model::members::ReadingColumns::default(),
     }
 }
 

@@ -5,16 +5,15 @@
 //! screen.
 
 use kernel::base::limits::{ANCESTORS, PONG_ADDRESS_CHARS, REASON_BYTES};
-use kernel::members::admission::AdmissionError;
-use kernel::members::owner::maintenance::Window;
-use kernel::members::warning::{Warning, WarningCause};
-use kernel::members::{HelloRejection, is_printable};
-use kernel::readings::{self, ReadingNames, Readings};
-use kernel::round::Presence;
+use kernel::model::members::{
+    AdmissionError, HelloRejection, Intent, ReadingNames, Readings, Warning, WarningCause, Window, is_printable,
+    readings,
+};
+use kernel::model::rounds::Presence;
 use kernel::{ClusterId, Genesis, MemberStatus, NodeId, Points, ProtocolVersion, RoundId, Standing, Term};
 
 use crate::message::{
-    FollowerStatus, FromFollower, GoodbyeAnswer, Hello, Intent, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS,
+    FollowerStatus, FromFollower, GoodbyeAnswer, Hello, Malformed, Ping, Pong, RefusalMessage, Role, SUPERS,
     SuperAddress, ToFollower, Welcome,
 };
 use crate::pb;

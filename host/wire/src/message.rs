@@ -3,15 +3,17 @@
 
 use std::fmt;
 
-use kernel::checks::service::Service;
-pub use kernel::members::goodbye::GoodbyeAnswer;
-pub use kernel::members::reception::{Intent, RefusalMessage};
-pub use kernel::members::status::{CheckLine, FollowerStatus, OwnChecks, StateReport};
-pub use kernel::members::welcome::{
+use kernel::model::checks::Service;
+use kernel::{Digest, Ip, Join, NodeId, ProtocolVersion, RoundId, Standing, Term};
+
+pub use kernel::model::members::Intent;
+pub use kernel::observe::rounds::walk::Pong;
+pub use kernel::rules::members::goodbye::GoodbyeAnswer;
+pub use kernel::rules::members::reception::RefusalMessage;
+pub use kernel::rules::rounds::status::{CheckLine, FollowerStatus, OwnChecks, StateReport};
+pub use kernel::rules::rounds::welcome::{
     Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies, SuperAddress, Welcome,
 };
-pub use kernel::round::walk::Pong;
-use kernel::{Digest, Ip, Join, NodeId, ProtocolVersion, RoundId, Standing, Term};
 
 /// The role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

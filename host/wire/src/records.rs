@@ -9,16 +9,20 @@ mod signing;
 
 use kernel::base::cbor::{Codec as _, to_bytes, to_bytes_sized};
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY, RECORD_HEADER, RECORD_RANGES};
-use kernel::records::absence::Unsearched;
-use kernel::records::certificate::{Attestation, Proof, ProofError};
-use kernel::records::copies::Holdings;
-use kernel::records::order::OrderResult;
-use kernel::records::record::{Forward, Record};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::{Proofs, SealedBatch, SealedRecord};
-use kernel::records::times::SignedTime;
+use kernel::model::records::{
+    Attestation, Forward, OrderResult, Proof, ProofError, Proofs, Record, RecordSet, SealedBatch, SealedRecord,
+    SignedTime,
+};
+use kernel::rules::records::absence::Unsearched;
+use kernel::rules::records::copies::Holdings;
 use kernel::{Digest, Genesis, LogIndex, NodeId, Signature};
 use minicbor::{Decode, Encode};
+
+use crate::message::Malformed;
+use crate::pb;
+use crate::rejection::RecordRejection;
+use crate::text::Alphabet;
+
 pub use open_batch::OpenBatch;
 pub use search::{
     RecordQuery, SearchPage, read_search_answer, read_search_request, write_search_answer, write_search_request,
@@ -27,11 +31,6 @@ pub use signing::{
     FromValidator, SigningSetup, ToValidator, UnsealedBatch, ValidatorHello, read_super_message,
     read_validator_message, write_super_message, write_validator_message,
 };
-
-use crate::message::Malformed;
-use crate::pb;
-use crate::rejection::RecordRejection;
-use crate::text::Alphabet;
 
 /// Maximum size of a message about records, in bytes. The largest messages contain a small component, or the largest
 /// batch that the settings allow with its certificate.

@@ -1,7 +1,7 @@
 //! Messages between the supers of a group about rounds, as plain types of the kernel, and their conversion from and to
 //! protobuf.
 
-use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::model::rounds::{OpenRound, SignedPartialReport};
 use kernel::{NodeId, RoundId, Signature, Term};
 
 use crate::message::Malformed;

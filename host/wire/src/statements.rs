@@ -1,7 +1,7 @@
 //! Messages between validators and supers about statements, as plain types, and their conversion from and to protobuf.
 
 use kernel::base::plain;
-use kernel::points::statement::{SignedStatement, Statement};
+use kernel::model::points::{SignedStatement, Statement};
 use kernel::replay::audit::OPEN_STATEMENTS;
 use kernel::{Digest, LogIndex, RoundId, Signature};
 use prost::bytes::Bytes;

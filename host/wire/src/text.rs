@@ -1,7 +1,7 @@
 //! Checks the texts in received messages, and makes texts fit into messages that are sent.
 
 use kernel::base::plain::is_allowed_in_protocol;
-use kernel::members::is_printable;
+use kernel::model::members::is_printable;
 
 use crate::message::Malformed;
 

@@ -4,14 +4,12 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::report::{CheckColumns, CheckReport};
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use kernel::checks::service::{Host, Service};
-use kernel::policies::interface::{Description, Slot};
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::{Bits, Indexed, Presence, fact, guard};
+use kernel::model::checks::{
+    CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckResult, Host, HostReason, Service, Transport, Verdict,
+};
+use kernel::model::policies::{Description, Slot};
+use kernel::model::rounds::{Bits, Excuse, ExcuseKind, Indexed, Presence, fact};
+use kernel::observe::rounds::guard;
 use kernel::{Command, Join, RoundId, Seat};
 use serde_json::{Value, json};
 use supernode::group::Disks;

@@ -1,6 +1,6 @@
 //! The deductions of a reward policy: their totals, and the lines that give them back.
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Answer, Command, FeatureLevel};
 use serde_json::{Value, json};
 use supernode::group::Disks;

@@ -2,7 +2,7 @@
 
 use config::builtin;
 use kernel::Operation;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, column, id, key};

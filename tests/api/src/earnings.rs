@@ -2,8 +2,8 @@
 
 use api::payload::{ClaimPayload, KeyReplacementPayload, OwnerPayload, PayoutAddressPayload};
 use api::text::format_utc;
-use kernel::members::list::key_of;
-use kernel::members::list::rows::{InputRow, prepare};
+use kernel::rules::members::list::key_of;
+use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::{Command, FeatureLevel, Leave, Operation};
 use serde_json::{Value, json};
 use supernode::group::Disks;

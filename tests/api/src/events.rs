@@ -2,7 +2,7 @@ use api::events::EventKind;
 use axum::body::Body;
 use axum::http::Request;
 use http_body_util::BodyExt as _;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use kernel::{Digest, Operation};
 use rest::bus::{Audience, Events, STORED_EVENTS, Start};
 use serde_json::Value;

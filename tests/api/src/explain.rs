@@ -1,4 +1,4 @@
-use kernel::round::{cause, fact};
+use kernel::model::rounds::{cause, fact};
 use kernel::{Command, Leave, Operation, RoundId};
 use serde_json::{Value, json};
 use supernode::group::Disks;

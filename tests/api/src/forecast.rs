@@ -1,6 +1,6 @@
 //! Tests uptimes and forecasts over two weeks of hourly rounds.
 
-use kernel::members::reliability::HOUR_MS;
+use kernel::model::members::reliability::HOUR_MS;
 use serde_json::json;
 
 use super::rig::{Rig, key};

@@ -1,5 +1,5 @@
-use kernel::members::admission::AdmissionError;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
+use kernel::model::members::AdmissionError;
 use kernel::{Digest, Rejection};
 use serde_json::{Value, json};
 

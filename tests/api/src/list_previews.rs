@@ -1,7 +1,7 @@
 //! The preview of a list's sync: its warnings, and the digest that binds a sync to it, also in races and repeats.
 
 use axum::http::StatusCode;
-use kernel::members::list::key_of;
+use kernel::rules::members::list::key_of;
 use serde_json::{Value, json};
 
 use super::idempotency::send;

@@ -2,7 +2,7 @@
 
 use api::payload::ObjectionPayload;
 use kernel::Operation;
-use kernel::members::list::key_of;
+use kernel::rules::members::list::key_of;
 use serde_json::json;
 
 use super::rig::{Rig, RigOptions, column, id};

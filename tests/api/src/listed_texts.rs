@@ -1,14 +1,10 @@
 //! What the API says about listed members. They run no follower, so no text may speak of pings or of starting a node.
 
-use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::report::{CheckColumns, CheckReport};
-use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
-use kernel::members::list::key_of;
-use kernel::members::list::rows::{InputRow, prepare};
-use kernel::policies::interface::{Description, Slot};
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::{Bits, Presence, fact};
+use kernel::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckResult, Transport, Verdict};
+use kernel::model::policies::{Description, Slot};
+use kernel::model::rounds::{Bits, Excuse, ExcuseKind, Presence, fact};
+use kernel::rules::members::list::key_of;
+use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::{NodeId, Operation, Seat};
 use serde_json::{Value, json};
 

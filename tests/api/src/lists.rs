@@ -2,7 +2,7 @@
 
 use config::Role;
 use kernel::Operation;
-use kernel::records::validators::Validator;
+use kernel::model::records::Validator;
 use net::announce;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! The data of a cluster that ran at an old feature level. No group works at such a level, so the commands go straight
 //! into the store.
 
-use kernel::round::Report;
+use kernel::model::rounds::Report;
 use kernel::{Command, Entry, FeatureLevel, LogIndex, Operation, Settings, State, testing};
 use net::cluster_time::system_time_ms;
 use store::Store;

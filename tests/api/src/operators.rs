@@ -1,7 +1,7 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use kernel::Digest;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use serde_json::{Value, json};
 
 use super::rig::{Rig, id};

@@ -6,10 +6,10 @@ use api::payload::{
     RetirementPayload, TransferPayload,
 };
 use api::view::to_json;
-use kernel::members::owner::OwnerAction;
-use kernel::policies::approval::{Approver, Approvers, Scope};
-use kernel::policies::interface::Slot;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::model::approvals::{Approver, Approvers, Scope};
+use kernel::model::members::OwnerAction;
+use kernel::model::policies::Slot;
 use kernel::{Amount, ClusterId, Command, Digest, Genesis};
 use test_support::openapi::{check_value, schema};
 

@@ -3,7 +3,7 @@
 use api::payload::{ClaimPayload, PayoutAddressPayload};
 use api::text::format_utc;
 use axum::http::StatusCode;
-use kernel::points::payout::PayoutRequest;
+use kernel::model::points::PayoutRequest;
 use serde_json::{Value, json};
 
 use super::earnings::three_days;

@@ -2,8 +2,8 @@
 
 use api::payload::RetirementPayload;
 use axum::http::StatusCode;
-use kernel::checks::service::Service;
-use kernel::members::list::key_of;
+use kernel::model::checks::Service;
+use kernel::rules::members::list::key_of;
 use kernel::{Command, Join, Operation};
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Who sees the readings of nodes, and where.
 
 use api::payload::OwnerPayload;
-use kernel::policies::interface::{Description, Slot};
-use kernel::readings::{ReadingColumns, Readings};
+use kernel::model::members::{ReadingColumns, Readings};
+use kernel::model::policies::{Description, Slot};
 use serde_json::{Value, json};
 use supernode::group::Disks;
 

@@ -1,7 +1,8 @@
 //! The times of pings and checks in a node's rounds.
 
 use api::payload::{KeyReplacementPayload, OwnerPayload};
-use kernel::round::{Report, rtt_code};
+use kernel::model::rounds::Report;
+use kernel::model::rounds::partial::rtt_code;
 use kernel::{FeatureLevel, Operation, State};
 use serde_json::{Value, json};
 

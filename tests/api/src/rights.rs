@@ -10,7 +10,7 @@ use axum::http::{Request, StatusCode};
 use axum::response::Response;
 use config::Role;
 use futures_util::StreamExt as _;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use kernel::{Digest, Operation};
 use rest::access::{AdminAuth, OperatorAuth};
 use rest::{App, Context, Routers};

@@ -10,7 +10,7 @@ use axum::extract::{ConnectInfo, Path};
 use axum::http::{Method, Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use futures_util::{FutureExt as _, StreamExt as _};
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use net::listen::http::ConnectionCloser;
 use parking_lot::Mutex;
 use rest::access::Right;

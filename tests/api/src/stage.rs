@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use config::builtin;
 use kernel::Operation;
-use kernel::policies::interface::{Description, Slot};
+use kernel::model::policies::{Description, Slot};
 use serde_json::{Value, json};
 
 use super::rig::{Answer, Rig, TOKEN};

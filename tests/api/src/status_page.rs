@@ -3,8 +3,8 @@
 use api::payload::{KeyReplacementPayload, MaintenancePayload, OwnerPayload, RetirementPayload};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::operator::page::PageChange;
-use kernel::round::guard;
+use kernel::model::settings::page::PageChange;
+use kernel::observe::rounds::guard;
 use kernel::{Command, Leave, Operation};
 use serde_json::{Value, json};
 use supernode::group::Disks;

@@ -1,6 +1,6 @@
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use serde_json::{Value, json};
 use tower::ServiceExt as _;
 

@@ -2,12 +2,11 @@
 
 use anyhow::{Result, anyhow};
 use kernel::base::random::Random;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::{LimitSettings, Slot};
-use kernel::readings::{ReadingColumns, ReadingNames};
-use kernel::round::{
-    GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact, rtt_code,
-};
+use kernel::model::members::{ReadingColumns, ReadingNames};
+use kernel::model::policies::{LimitSettings, Slot};
+use kernel::model::rounds::partial::rtt_code;
+use kernel::model::rounds::{GuardResult, Indexed, OpenRound, Presence, Report, SeatReport, SignedPartialReport, fact};
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
     AuthMethod, ClusterId, Command, CreateCluster, Digest, Entry, FeatureLevel, Genesis, Ip, Join, LogIndex, NodeId,

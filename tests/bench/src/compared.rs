@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward};
+use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, Reward};
 use parking_lot::Mutex;
 use pingward_sdk::{export, types};
 

@@ -16,16 +16,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use kernel::Settings;
-use kernel::round::walk::Timing;
+use kernel::observe::rounds::walk::Timing;
 use net::listen::capacity::descriptors_for;
 use net::listen::raise_descriptor_limit;
 use rustix::process::Signal;
 use test_cluster::kit::try_until;
 
+use crate::process::{Round, SuperProcess, Usage};
+
 pub(crate) use bare::{AS_BARE, run_bare};
 pub(crate) use processes::{AS_FOLLOWERS, FollowerProcess, own_address, run_followers};
-
-use crate::process::{Round, SuperProcess, Usage};
 
 /// Rounds between the last join and the measurement. After them, every member has been pinged at least once.
 const FIRST_TURNS: u64 = 3;

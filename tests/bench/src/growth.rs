@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::Command;
-use kernel::policies::calls::DecisionInputs;
+use kernel::rules::rounds::calls::DecisionInputs;
 use raft::StateLock;
 use store::{Disk, SpoolLocation, Store};
 

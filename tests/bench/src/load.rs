@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::path::Path;
 
 use anyhow::Result;
-use kernel::policies::interface::{LimitSettings, Slot};
+use kernel::model::policies::{LimitSettings, Slot};
 use policy::{Cache, Child, CompileLimits, Compiler, Engine, EngineOptions, Environment, Purpose};
 
 use crate::figures::{Samples, print_head};

@@ -3,8 +3,8 @@
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::points::payout::rows_digest;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::rules::points::payout::rows_digest;
 use kernel::{AuthMethod, Command, Join, Operate};
 use serde_json::json;
 use store::{Disk, Store};

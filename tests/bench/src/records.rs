@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use kernel::base::limits::RECORD_BODY;
-use kernel::records::validators::least_quorum;
+use kernel::model::records::validators::least_quorum;
 
 use self::client::{Authors, Client};
 use self::network::{Load, Network};

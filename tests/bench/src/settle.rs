@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use kernel::policies::calls::DecisionInputs;
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Command, Settings};
 use policy::Admitted;
 use store::{Disk, Store};

@@ -17,7 +17,7 @@ use clap::{Args, value_parser};
 use config::PeerAddress;
 use follower::role::{FollowerView, run as run_follower};
 use kernel::base::envelope::{PAYOUT_ADDRESS_TYPE, RECORD_TYPE};
-use kernel::checks::service::Service;
+use kernel::model::checks::Service;
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
 use raft::LogRetention;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use kernel::base::envelope::RECORD_TYPE;
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use net::keys::NodeKey;
 
 /// The time of a verification depends on its signature, so the measurement uses several.

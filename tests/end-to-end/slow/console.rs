@@ -23,11 +23,12 @@ use cluster::kit::{
     Process, Site, find_member, get, repository_file, request, run, run_ok, start_demo, start_super, until,
     wait_for_round,
 };
-use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict, leaves};
-use kernel::records::tree::Tree;
+use kernel::model::records::certificate::leaves;
+use kernel::model::records::{Attestation, Certificate, Proof, Tree, Verdict};
 use kernel::{ClusterId, Digest};
 use net::keys::NodeKey;
 use serde_json::json;
+
 use tab::Tab;
 
 /// A text of another person, which must stay text.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use config::{Component, PolicySource};
 use kernel::base::envelope::{APPROVAL_TYPE, APPROVERS_TYPE};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{AuthMethod, Digest, FeatureLevel, Operation, State};
 use net::keys::NodeKey;
 use serde_json::json;

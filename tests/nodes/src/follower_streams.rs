@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::BufMut as _;
 use futures_util::stream::{BoxStream, StreamExt as _, TryStreamExt as _, try_unfold};
-use kernel::members::HelloRejection;
-use kernel::round::Presence;
+use kernel::model::members::{HelloRejection, Readings};
+use kernel::model::rounds::Presence;
 use kernel::{MemberStatus, Points, ProtocolVersion, RoundId, Standing, Term};
 use net::dial;
 use net::frames::{FrameConnection, NoFrames};
@@ -222,7 +222,7 @@ fn pong(nonce: u64) -> FromFollower {
         nonce,
         version: ProtocolVersion::OURS,
         data: 1,
-        readings: kernel::readings::Readings::default(),
+        readings: Readings::default(),
         address: String::new(),
     })
 }

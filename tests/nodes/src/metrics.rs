@@ -6,9 +6,10 @@ use config::Role;
 use follower::metrics::FollowerMetrics;
 use follower::role::messages::explain_rejection;
 use follower::role::{FollowerView, RejectionInfo};
-use kernel::members::HelloRejection;
-use kernel::policies::interface::{FaultKind, Slot};
-use kernel::round::cause;
+use kernel::model::members::HelloRejection;
+use kernel::model::policies::{FaultKind, Slot};
+use kernel::model::rounds::cause;
+use kernel::rules::time::clock::OwnClock;
 use kernel::{RoundId, Standing};
 use raft::Member;
 use rest::metrics::{Format, Metrics, Series};
@@ -156,7 +157,7 @@ fn only_the_leader_reports_stuck_batches_and_unknown_supers_have_no_series() {
         validators: vec![("a".into(), true), ("b".into(), false)],
         quorum: 2,
         settled_ago: Duration::from_millis(2_500),
-        clock: kernel::time::clock::OwnClock::Off(-90_000),
+        clock: OwnClock::Off(-90_000),
         ..Health::default()
     };
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::members::HelloRejection;
+use kernel::model::members::{HelloRejection, ReadingNames};
 use kernel::{ClusterId, Genesis, NodeId, RoundId, Term};
 use net::grpc::NodeServices;
 use net::keys::NodeKey;
@@ -163,7 +163,7 @@ pub(crate) fn welcome() -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
-        reading_names: kernel::readings::ReadingNames::default(),
+        reading_names: ReadingNames::default(),
     }
 }
 

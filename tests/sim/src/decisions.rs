@@ -1,7 +1,7 @@
 //! The operator's decisions about policies and settings in [`Scenario::Shipped`](crate::Scenario::Shipped).
 
-use kernel::operator::maintenance::{WindowEnd, WindowRequest};
-use kernel::policies::interface::Slot;
+use kernel::model::members::{WindowEnd, WindowRequest};
+use kernel::model::policies::Slot;
 use kernel::{Operation, RoundId, testing};
 
 use crate::raft::Id;

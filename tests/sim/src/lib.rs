@@ -50,7 +50,7 @@ mod supers;
 mod world;
 
 pub use faults::{FaultKind, Script};
-pub use kernel::round::blame::ExcuseKind;
+pub use kernel::model::rounds::ExcuseKind;
 pub use link::LinkFault;
 use world::World;
 

@@ -2,8 +2,8 @@
 //! sync and each claim until the leader's state has it.
 
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::members::list::key_of;
-use kernel::members::list::rows::{InputRow, prepare};
+use kernel::rules::members::list::key_of;
+use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::{NodeId, Operation, testing};
 use net::keys::NodeKey;
 use serde_json::json;

@@ -31,8 +31,9 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
+use kernel::model::rounds::ExcuseKind;
 use parking_lot::Mutex;
-use sim::{ExcuseKind, Options, RunResult, Scenario, run_seed};
+use sim::{Options, RunResult, Scenario, run_seed};
 
 /// Number of seeds between two progress messages.
 const PROGRESS: u64 = 500;

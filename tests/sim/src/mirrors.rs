@@ -5,9 +5,8 @@ use std::sync::LazyLock;
 
 use check_http::Http;
 use kernel::Digest;
-use kernel::checks::exchange::{self, Transport};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::interface::{Description, Slot};
+use kernel::model::checks::{CheckOutcome, Transport, Verdict, exchange};
+use kernel::model::policies::{Description, Slot};
 use kernel::testing::PolicyUpload;
 use pingward_sdk::check::{Check as _, Reply, Seed, export};
 use pingward_sdk::testing::Trial;

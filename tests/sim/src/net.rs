@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use config::PeerAddress;
-use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::model::rounds::{OpenRound, SignedPartialReport};
 use kernel::{Claim, Join, NodeId, Rejection, Reply};
 use wire::message::{FromFollower, ToFollower};
 

@@ -1,7 +1,8 @@
 //! Owners change their payout addresses, and the operator closes one period after the other. The operator gets no answers,
 //! so it repeats each command until it sees the payout, and sometimes long after. It also returns rows, some of them again.
 
-use kernel::points::payout::{NO_PAYOUT, PayoutRequest};
+use kernel::model::points::PayoutRequest;
+use kernel::rules::points::payout::NO_PAYOUT;
 use kernel::{Operation, testing};
 
 use crate::random::Draw as _;

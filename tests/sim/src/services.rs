@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kernel::base::random::{Random, mix};
-use kernel::checks::exchange::Seed;
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use kernel::checks::service::Host;
-use kernel::checks::walk::CheckPlan;
-use kernel::round::link::Path;
+use kernel::model::checks::{CheckOutcome, CheckResult, Host, HostReason, Seed, Verdict};
+use kernel::observe::checks::walk::CheckPlan;
+use kernel::observe::rounds::link::Path;
 use kernel::{Digest, Ip, RoundId};
 
 use crate::raft::Id;

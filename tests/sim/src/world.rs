@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use kernel::NodeId;
 use kernel::base::random::{Random, mix};
-use kernel::round::leader::MergeInput;
+use kernel::observe::rounds::leader::MergeInput;
 use tokio::time::{Instant, sleep_until};
 
 use crate::decisions::Decision;

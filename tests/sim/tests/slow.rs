@@ -1,7 +1,8 @@
 //! Runs that must fail, because a rule is left out or a bug is planted, and seeds with rare cases. `cargo test` does not
 //! run them; `.ci/run slow` does.
 
-use sim::{ExcuseKind, Options, PlantedBug, S, Scenario, Script, run_seed};
+use kernel::model::rounds::ExcuseKind;
+use sim::{Options, PlantedBug, S, Scenario, Script, run_seed};
 
 #[test]
 fn every_excuse_has_a_scenario_that_needs_it() {

@@ -8,7 +8,7 @@ use crate::root;
 pub type Levels = BTreeMap<u32, Vec<String>>;
 
 pub fn levels() -> Levels {
-    let source = std::fs::read_to_string(root().join("host/kernel/src/machine/features/table.rs")).unwrap();
+    let source = std::fs::read_to_string(root().join("host/kernel/src/model/features/table.rs")).unwrap();
     let table = source.lines().skip_while(|line| *line != "features! {").skip(1).take_while(|line| *line != "}");
 
     let mut levels = Levels::new();
@@ -22,7 +22,7 @@ pub fn levels() -> Levels {
 
 /// The value of `FeatureLevel::OLDEST_LIVE`.
 pub fn oldest_live_level() -> u32 {
-    let source = std::fs::read_to_string(root().join("host/kernel/src/machine/features.rs")).unwrap();
+    let source = std::fs::read_to_string(root().join("host/kernel/src/model/features.rs")).unwrap();
     let mut lines = source.lines().map(str::trim);
     let number = lines.find_map(|line| line.strip_prefix("pub const OLDEST_LIVE: Self = Self(")?.strip_suffix(");"));
     number.expect("features.rs must have `pub const OLDEST_LIVE: Self = Self(LEVEL);`").parse().unwrap()

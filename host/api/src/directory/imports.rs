@@ -1,10 +1,8 @@
 //! What an import of saved keys has changed, and where those keys contradict the cluster.
 
 use kernel::NodeId;
-use kernel::records::past::EarlierSets;
-use kernel::records::set_import::KeyConflict;
-use kernel::records::set_limits::SetId;
-use kernel::records::tenure::Tenure;
+use kernel::model::records::{EarlierSets, SetId, Tenure};
+use kernel::rules::records::set_import::KeyConflict;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -117,8 +115,7 @@ fn key_texts(keys: &[NodeId]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use kernel::Genesis;
-    use kernel::records::incarnation_end::IncarnationEnd;
-    use kernel::records::set_limits::{SetLimits, Withdrawal};
+    use kernel::model::records::{IncarnationEnd, SetLimits, Withdrawal};
 
     use super::*;
 

@@ -5,12 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use kernel::base::format::format_utc;
-use kernel::records::incarnation_end::IncarnationEnd;
-use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
-use kernel::records::record_set::RecordSet;
-use kernel::records::set_limits::{SetLimits, Withdrawal};
-use kernel::records::tenure::{Excess, ProofScope, Span, Tenure};
-use kernel::records::validators::least_quorum;
+use kernel::model::records::validators::least_quorum;
+use kernel::model::records::{
+    EarlierSets, Excess, IncarnationEnd, PastRecords, ProofScope, RecordFacts, RecordSet, SetLimits, Span, Tenure,
+    Withdrawal,
+};
 use kernel::{ClusterId, Genesis, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

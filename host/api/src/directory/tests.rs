@@ -1,7 +1,5 @@
 use kernel::base::limits::{RECORD_RANGES, TENURE_KEYS, VALIDATOR_KEYS};
-use kernel::records::past::PastRecords;
-use kernel::records::set_limits::{SetLimits, Withdrawal};
-use kernel::records::tenure::{Span, Tenure};
+use kernel::model::records::{PastRecords, SetLimits, Span, Tenure, Withdrawal};
 
 use super::*;
 

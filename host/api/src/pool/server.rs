@@ -5,9 +5,9 @@
 use std::net::IpAddr;
 
 use kernel::NodeId;
-use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Host, NAME_BYTES, Service, ServiceError, Spelling};
-use kernel::members::labels::{WEIGHT, parse_weight};
+use kernel::model::checks::service::NAME_BYTES;
+use kernel::model::checks::{Host, Service, ServiceError, Spelling, Transport};
+use kernel::model::members::labels::{WEIGHT, parse_weight};
 
 use super::{HOST, URL, url};
 use crate::typed::Typed;
@@ -119,11 +119,13 @@ pub fn is_word(text: &str, signs: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kernel::rules::members::list::key_of;
+
     use super::*;
 
     #[test]
     fn a_url_lacks_its_final_slash_only_if_the_super_says_so_and_no_path_follows() {
-        let node = kernel::members::list::key_of("list", "a").into();
+        let node = key_of("list", "a").into();
         let entry =
             PoolEntryView { node, host: "a.org".into(), port: 80, path: Some("/x".into()), ..Default::default() };
 

@@ -1,10 +1,9 @@
 //! The URL of a service. It has a name or a path only if the check sends that.
 
 use kernel::State;
-use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Host, Service};
-use kernel::members::Member;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::{Host, Service, Transport};
+use kernel::model::members::Member;
+use kernel::model::policies::Slot;
 
 /// The URL of a member's service; `None` without a service or a scheme, or if the URL would have an unchecked name.
 pub fn url_of(member: &Member, cluster: &State) -> Option<String> {

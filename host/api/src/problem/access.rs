@@ -1,18 +1,16 @@
 //! Converts refusals about who may join, decide or sign to errors of the API.
 
-use crate::action::ActionKind;
-use crate::hint;
-use crate::text::format_utc;
 use kernel::ClusterId;
 use kernel::base::limits::KEY_REPLACEMENTS_DAY;
-use kernel::members::admission::AdmissionError;
-use kernel::members::owner::key::KeyError;
-use kernel::operator::names::OperatorError;
-use kernel::policies::approval::{ApprovalError, Scope};
-use kernel::signed_requests::{Proof, ProofError};
+use kernel::model::access::{OperatorError, Proof, ProofError};
+use kernel::model::approvals::{ApprovalError, Scope};
+use kernel::model::members::{AdmissionError, KeyError};
 
 use super::{Code, Problem};
+use crate::action::ActionKind;
+use crate::hint;
 use crate::payload::PayloadKind;
+use crate::text::format_utc;
 
 impl From<AdmissionError> for Problem {
     fn from(error: AdmissionError) -> Self {

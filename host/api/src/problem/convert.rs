@@ -1,21 +1,19 @@
 //! Converts rejections by the group, the state and the stream to errors of the API.
 
-use crate::action::ActionKind;
-use crate::hint;
-use crate::text::format_utc;
-use crate::view::lost_history_hint;
+use kernel::apply::repeats::OtherTerms;
 use kernel::base::format::pluralize;
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
-use kernel::operator::repeats::OtherTerms;
-use kernel::points::amounts::AmountError;
-use kernel::points::payout::PayoutError;
-use kernel::supers::permits::PermitError;
+use kernel::model::access::PermitError;
+use kernel::model::members::{AdmissionError, HelloRejection};
+use kernel::model::points::{AmountError, PayoutError};
 use kernel::{Points, Rejection};
 use wire::GroupError;
 use wire::rejection::{RecordRejection, RejectionCode};
 
 use super::{Code, Problem};
+use crate::action::ActionKind;
+use crate::hint;
+use crate::text::format_utc;
+use crate::view::lost_history_hint;
 
 impl From<PermitError> for Problem {
     fn from(error: PermitError) -> Self {

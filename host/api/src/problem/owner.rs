@@ -1,14 +1,13 @@
 //! Converts the rejections of owners' requests to errors of the API.
 
+use kernel::base::format::format_duration;
+use kernel::base::limits::{MAINTENANCE_WINDOWS, OPERATOR_WINDOWS};
+use kernel::model::members::{MaintenanceError, ObjectionError};
+
+use super::{Code, Problem};
 use crate::action::ActionKind;
 use crate::hint;
 use crate::text::format_utc;
-use kernel::base::format::format_duration;
-use kernel::base::limits::{MAINTENANCE_WINDOWS, OPERATOR_WINDOWS};
-use kernel::members::owner::maintenance::MaintenanceError;
-use kernel::members::owner::objection::ObjectionError;
-
-use super::{Code, Problem};
 
 impl From<MaintenanceError> for Problem {
     fn from(error: MaintenanceError) -> Self {

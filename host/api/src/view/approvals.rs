@@ -1,9 +1,7 @@
 //! The approvers of policies, and their approvals, as JSON.
 
-use kernel::policies::PolicyRow;
-use kernel::policies::approval::changes::ChangeRequest;
-use kernel::policies::approval::{Approver, Approvers};
-use kernel::policies::interface::Slot;
+use kernel::model::approvals::{Approver, Approvers, ChangeRequest};
+use kernel::model::policies::{PolicyRow, Slot};
 use kernel::{Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -3,11 +3,10 @@
 //! Invariant: a cure follows the last step that succeeded. If the process, the network and the load can all cause a
 //! symptom, it names all three.
 
-use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::members::outages::OutageCause;
-use kernel::round::facts::Observation;
-use kernel::round::{Presence, fact};
-use kernel::settlement::grounds::{Grounds, PingResult};
+use kernel::model::checks::{CheckOutcome, HostReason, Verdict};
+use kernel::model::members::OutageCause;
+use kernel::model::rounds::{Observation, Presence, fact};
+use kernel::model::standing::{Grounds, PingResult};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

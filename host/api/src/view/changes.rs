@@ -5,7 +5,8 @@ mod sentences;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::policies::{NEUTRAL, PolicyRow};
+use kernel::model::policies::{PolicyRow, Slot};
+use kernel::rules::policies::NEUTRAL;
 use kernel::{AuthMethod, ChangeLogEntry, ChangeSubject, Digest, NodeId, PolicyStep, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -13,7 +14,6 @@ use utoipa::ToSchema;
 
 use super::{Difference, HistoryLinks, PolicyParts, name_of, non_empty, operator_name};
 use crate::typed::Typed;
-use kernel::policies::interface::Slot;
 use sentences::Sentence;
 
 /// The values of `topic` in a change.

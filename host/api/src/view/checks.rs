@@ -3,10 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::checks::CheckMode;
-use kernel::checks::report::{CheckCounts, CheckReport, CheckedRound};
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
-use kernel::checks::service::Service;
+use kernel::model::checks::{
+    CheckCounts, CheckMode, CheckOutcome, CheckReport, CheckResult, CheckedRound, HostReason, Service,
+};
 use kernel::{Digest, NodeId, RoundId, Seat, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use kernel::supers::permits::{Permit, TrustedRole};
+use kernel::model::access::{Permit, TrustedRole};
 use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

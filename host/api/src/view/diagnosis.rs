@@ -9,17 +9,17 @@ mod cure;
 mod fault;
 mod summary;
 
-use kernel::members::Member;
-use kernel::members::outages::Outage;
-use kernel::settlement::grounds::Grounds;
+use kernel::model::members::{Member, Outage};
+use kernel::model::standing::Grounds;
 use kernel::{NodeId, State};
 use wire::bulletin::Refusal;
 
-pub(super) use self::cure::is_catching_up;
-pub use self::cure::shares_silence;
 use super::cause::Fault;
 use super::{Cause, MemberChecks, NodeObservation, NodeState};
 use crate::action::Action;
+
+pub(super) use self::cure::is_catching_up;
+pub use self::cure::shares_silence;
 
 /// What a super knows of a member besides the cluster's state. Each part only makes a diagnosis more exact.
 #[derive(Clone, Copy, Debug, Default)]

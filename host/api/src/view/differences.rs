@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use kernel::base::format::abridged_list;
 use kernel::base::plain;
-use kernel::policies::PolicyRow;
-use kernel::policies::interface::{Description, Slot};
+use kernel::model::policies::{Description, PolicyRow, Slot};
 use kernel::{Digest, Settings, State};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

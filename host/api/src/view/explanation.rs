@@ -3,12 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use kernel::members::Member;
-use kernel::members::owner::objection::ObjectionStatus;
-use kernel::round::Presence;
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::facts::{Condition, Observation, RoundFacts};
-use kernel::settlement::exceptions::Exception;
+use kernel::model::members::Member;
+use kernel::model::rounds::{Condition, Exception, Excuse, ExcuseKind, Observation, Presence, RoundFacts};
+use kernel::rules::members::owner::objection::ObjectionStatus;
 use kernel::{Digest, NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

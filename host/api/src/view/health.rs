@@ -1,9 +1,8 @@
 //! The health of the network in one sentence.
 
 use kernel::base::format::pluralize;
-use kernel::members::Member;
-use kernel::round::facts::Condition;
-use kernel::round::facts::ConditionCounts;
+use kernel::model::members::Member;
+use kernel::model::rounds::{Condition, ConditionCounts};
 use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -357,7 +356,8 @@ fn numbers_text(active: &ConditionCounts, inactive: u64, serving: u64, pool: Opt
 
 #[cfg(test)]
 mod tests {
-    use kernel::round::facts::Condition::{self, Doubtful, Down, Maintenance, Out, Unobserved, Up};
+    use kernel::model::rounds::Condition;
+    use kernel::model::rounds::Condition::{Doubtful, Down, Maintenance, Out, Unobserved, Up};
 
     use super::*;
 

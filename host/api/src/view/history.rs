@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use kernel::policies::interface::{FaultKind, Slot};
-use kernel::round::{Presence, cause};
+use kernel::model::policies::{FaultKind, Slot};
+use kernel::model::rounds::{Presence, cause};
 use kernel::{Digest, Move, MoveCause, NodeId, RoundId, RoundRecord, SlotRecord, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

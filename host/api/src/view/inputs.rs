@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{FaultKind, Slot, Tariff};
+use kernel::model::policies::{FaultKind, Slot, Tariff, WasiAnswers};
 use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

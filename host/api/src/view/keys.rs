@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use kernel::members::Member;
-use kernel::members::admission::{KeyStatus, Terms};
+use kernel::model::members::{KeyStatus, Member, Terms};
 use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

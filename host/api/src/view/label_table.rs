@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::members::labels::Labels;
-use kernel::members::labels::table::{LabelChange, LabelPlan};
+use kernel::model::members::labels::Labels;
+use kernel::rules::members::labels::table::{LabelChange, LabelPlan};
 use kernel::{NodeId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! Balances of members and wallets, and movements of points, as JSON.
 
-use kernel::members::Member;
-use kernel::points::ledger::{Account, Wallet};
+use kernel::model::members::Member;
+use kernel::model::points::{Account, Wallet};
 use kernel::{Digest, LineKind, NodeId, State};
 use serde::{Deserialize, Serialize};
 use store::{AccountLine, signed_points};

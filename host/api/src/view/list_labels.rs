@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use kernel::State;
 use kernel::base::format::pluralize;
-use kernel::members::Member;
-use kernel::members::list::sync::{RowEffect, SyncPlan};
+use kernel::model::members::Member;
+use kernel::rules::members::list::sync::{RowEffect, SyncPlan};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -3,11 +3,10 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::members::Member;
-use kernel::members::list::apply::SyncSummary;
-use kernel::members::list::rows::{InputRow, Skip};
-use kernel::members::list::sync::{RowEffect, SyncPlan};
-use kernel::round::facts::Condition;
+use kernel::model::members::{Member, SyncSummary};
+use kernel::model::rounds::Condition;
+use kernel::rules::members::list::rows::{InputRow, Skip};
+use kernel::rules::members::list::sync::{RowEffect, SyncPlan};
 use kernel::{NodeId, State};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;

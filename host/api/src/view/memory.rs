@@ -1,10 +1,9 @@
 //! The memory of policies, as JSON.
 
-use kernel::policies::IncomingMemory;
-use kernel::policies::memory::handover::Handover;
-use kernel::policies::memory::layout::Layout;
-use kernel::policies::memory::memories::{Memories, PresentMemory, SavedMemory};
-use kernel::policies::memory::schema::MemorySchema;
+use kernel::model::policies::{Layout, MemorySchema};
+use kernel::rules::policies::IncomingMemory;
+use kernel::rules::policies::memory::handover::Handover;
+use kernel::rules::policies::memory::memories::{Memories, PresentMemory, SavedMemory};
 use kernel::{Digest, RoundId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

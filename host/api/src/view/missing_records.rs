@@ -1,6 +1,6 @@
 //! Why a page of records is not complete.
 
-use kernel::records::absence::Absence;
+use kernel::rules::records::absence::Absence;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,7 +1,6 @@
 //! The details of one node as JSON.
 
-use kernel::members::warning::{Warning, WarningCause};
-use kernel::members::{Member, QueueState};
+use kernel::model::members::{Member, QueueState, Warning, WarningCause};
 use kernel::{Digest, NodeId, RoundId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

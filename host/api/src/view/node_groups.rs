@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kernel::checks::CheckMode;
-use kernel::members::outages::OutageCause;
-use kernel::members::{Member, labels};
-use kernel::round::facts::{Condition, ConditionCounts, Observation};
+use kernel::model::checks::CheckMode;
+use kernel::model::members::labels::normal::spelled_items;
+use kernel::model::members::{Member, OutageCause};
+use kernel::model::rounds::{Condition, ConditionCounts, Observation};
 use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -219,7 +219,7 @@ fn is_banned_by_operator(member: &Member, condition: Condition, state: &State) -
 
 /// The keys of a member's groups, each with the member's spelling.
 fn values(member: &Member, label: &str) -> BTreeMap<Option<String>, Option<String>> {
-    let items = labels::spelled_items(member.label(label).unwrap_or_default());
+    let items = spelled_items(member.label(label).unwrap_or_default());
     let mut values: BTreeMap<_, _> = items.into_iter().map(|(normal, item)| (Some(normal), Some(item))).collect();
     if values.is_empty() {
         values.insert(None, None);

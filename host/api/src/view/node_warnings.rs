@@ -5,8 +5,7 @@
 use std::borrow::Cow;
 
 use kernel::State;
-use kernel::members::Member;
-use kernel::members::warning::{Warning, WarningCause};
+use kernel::model::members::{Member, Warning, WarningCause};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

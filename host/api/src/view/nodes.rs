@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 
 use config::Role;
-use kernel::members::Member;
-use kernel::members::admission::AdmissionError;
-use kernel::members::warning::Warning;
-use kernel::round::Presence;
-use kernel::round::facts::{Condition, Observation};
+use kernel::model::members::{AdmissionError, Member, Warning};
+use kernel::model::rounds::{Condition, Observation, Presence};
 use kernel::{NodeId, RoundId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,6 +1,6 @@
 //! Named operators as JSON.
 
-use kernel::operator::names::{NamedOperator, OperatorRole};
+use kernel::model::access::{NamedOperator, OperatorRole};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,7 +2,7 @@
 
 use kernel::NodeId;
 use kernel::base::format::format_duration;
-use kernel::members::outages::{Outage, OutageKind};
+use kernel::model::members::{Outage, OutageKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,9 +1,8 @@
 //! Maintenance, retirements and objections as JSON.
 
-use kernel::members::Member;
-use kernel::members::owner::maintenance::Window;
-use kernel::members::owner::objection::{Objection, ObjectionStatus};
-use kernel::members::owner::{OwnerChange, Retirement, maintenance};
+use kernel::model::members::{Member, Objection, OwnerChange, Retirement, Window};
+use kernel::rules::members::owner::maintenance;
+use kernel::rules::members::owner::objection::ObjectionStatus;
 use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

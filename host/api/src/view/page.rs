@@ -1,7 +1,7 @@
 //! The texts of the network's first page as JSON.
 
 use kernel::State;
-use kernel::operator::page::PageChange;
+use kernel::model::settings::page::PageChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,8 +2,7 @@
 
 mod changes;
 
-use kernel::points::amounts::Basis;
-use kernel::points::payout::{Payout, PayoutRow, Share};
+use kernel::model::points::{Basis, Payout, PayoutRow, Share};
 use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

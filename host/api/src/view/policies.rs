@@ -3,19 +3,20 @@
 mod failure;
 
 use config::builtin;
-use kernel::checks::exchange::Transport;
-use kernel::policies::interface::{Fault, FaultKind, Slot};
-use kernel::policies::memory::handover::{Handover, Switch};
-use kernel::policies::{IncomingMemory, PolicyRow, ScheduledActivation};
+use kernel::model::checks::Transport;
+use kernel::model::policies::{Fault, FaultKind, PolicyRow, ScheduledActivation, Slot};
+use kernel::rules::policies::memory::handover::Handover;
+use kernel::rules::policies::{IncomingMemory, Switch};
 use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-pub use self::failure::{FailureView, FaultyRounds, PreviousPolicy};
 use super::{ApprovalsView, Difference, HandoverView, MemoriesView, PolicyAbout, non_empty};
 use crate::kinds::{PolicyState, Readiness};
 use crate::typed::Typed;
+
+pub use self::failure::{FailureView, FaultyRounds, PreviousPolicy};
 
 /// The policies of all slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use kernel::checks::exchange::Transport;
-use kernel::checks::pool::{OldCause, OldPool};
+use kernel::model::checks::{OldCause, Transport};
+use kernel::rules::checks::pool::OldPool;
 use kernel::{NodeId, RoundId, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,6 +1,6 @@
 //! The queue of members as JSON.
 
-use kernel::members::Member;
+use kernel::model::members::Member;
 use kernel::{NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

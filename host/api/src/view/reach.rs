@@ -1,12 +1,12 @@
 //! How far back a super's history reaches, as JSON and in words.
 
-use crate::text::format_utc;
 use kernel::base::format::{format_duration, rounds};
-use kernel::history_reach::{Need, Purpose, Reach, Shortfall};
+use kernel::replay::history_reach::{Need, Purpose, Reach, Shortfall};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Alert, SinceView, Unit};
+use crate::text::format_utc;
 use crate::typed::Typed;
 
 /// How far back the history of this super reaches. Durations assume the present length of a round.

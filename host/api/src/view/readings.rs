@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kernel::readings::{self, MISSING, Readings, Reported};
-use kernel::settlement::grounds::ReadingGrounds;
+use kernel::model::members::readings::{self, MISSING};
+use kernel::model::members::{Readings, Reported};
+use kernel::model::standing::ReadingGrounds;
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 use utoipa::ToSchema;

@@ -4,14 +4,10 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use kernel::model::records::{Certificate, Proof, Record, RecordSet, SignedTime};
+use kernel::rules::records::fee::RecordFee;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-
-use kernel::records::certificate::{Certificate, Proof};
-use kernel::records::fee::RecordFee;
-use kernel::records::record::Record;
-use kernel::records::record_set::RecordSet;
-use kernel::records::times::SignedTime;
 use wire::records::RecordWithProof;
 
 use super::SinceView;

@@ -5,9 +5,10 @@ use std::fmt;
 
 use kernel::State;
 use kernel::base::format::{pluralize, rounds};
-use kernel::members::Member;
-use kernel::members::reliability::{HORIZON_HOURS, MILLION, NoForecast, Past};
-use kernel::round::facts::ConditionCounts;
+use kernel::model::members::reliability::forecast::{HORIZON_HOURS, MILLION};
+use kernel::model::members::{Member, Past};
+use kernel::model::rounds::ConditionCounts;
+use kernel::rules::members::reliability::NoForecast;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::supers::restore::hold::MissingRounds;
-use kernel::supers::restore::report::{Difference, EXAMPLES, Finding, RestoreReport, Subject};
+use kernel::model::restore::report::EXAMPLES;
+use kernel::model::restore::{Difference, Finding, MissingRounds, RestoreReport, Subject};
 use kernel::{NodeId, State, Super};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,7 +1,7 @@
 //! The policies that a follower has received from its super. A super shows more details: see `PoliciesView`.
 
 use kernel::Digest;
-use kernel::members::welcome::ScheduledKind;
+use kernel::rules::rounds::welcome::ScheduledKind;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

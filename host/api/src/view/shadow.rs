@@ -1,6 +1,10 @@
 //! Differences between a simulated policy and the active one, as JSON.
 
-use kernel::policies::interface::{FaultKind, Slot};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use kernel::model::policies::{FaultKind, Slot};
 use kernel::replay::shadow::{MemberDifference, RoundDifference, Shadow, ShadowTotals, Stop, StopReason, Tally};
 use kernel::replay::worst::{Side, WorstStanding, severity};
 use kernel::{Digest, NodeId, RoundId, Standing};
@@ -10,9 +14,6 @@ use utoipa::ToSchema;
 use super::non_empty;
 use crate::action::ActionKind;
 use crate::typed::Typed;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 /// One shadow, as the API shows it.
 #[derive(Clone, Debug)]

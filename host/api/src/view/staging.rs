@@ -1,9 +1,8 @@
 //! The answers to the upload of a policy, as JSON.
 
 use kernel::base::format::{format_duration, pluralize};
-
-use kernel::policies::IncomingMemory;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
+use kernel::rules::policies::IncomingMemory;
 use kernel::{Digest, NodeId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,11 +2,10 @@
 //!
 //! Invariant: only this file derives a state. Commands, pages, badges and messages print it.
 
-use kernel::checks::report::CheckedRound;
-use kernel::members::admission::AdmissionError;
-use kernel::members::status::StateReport;
-use kernel::members::{HelloRejection, Member, QueueState};
-use kernel::round::facts::Condition;
+use kernel::model::checks::CheckedRound;
+use kernel::model::members::{AdmissionError, HelloRejection, Member, QueueState};
+use kernel::model::rounds::Condition;
+use kernel::rules::rounds::status::StateReport;
 use kernel::{NodeId, Standing, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -2,7 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kernel::points::statement::{HoldingProof, SignedStatement};
+use kernel::model::points::SignedStatement;
+use kernel::rules::points::statement::HoldingProof;
 use kernel::{NodeId, Standing};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

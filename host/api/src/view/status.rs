@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use config::Role;
-use kernel::policies::interface::Slot;
-use kernel::round::Presence;
-use kernel::signed_requests::forgery::Forgery;
+use kernel::model::access::Forgery;
+use kernel::model::policies::Slot;
+use kernel::model::rounds::Presence;
 use kernel::{Digest, NodeId, Standing, State};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::members::admission::AdmissionError;
-use kernel::members::{Member, QueueState};
-use kernel::round::Presence;
-use kernel::round::facts::ConditionCounts;
+use kernel::model::members::{AdmissionError, Member, QueueState};
+use kernel::model::rounds::{ConditionCounts, Presence};
 use kernel::{NodeId, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

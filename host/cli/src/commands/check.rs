@@ -17,11 +17,10 @@ use commands::options::output::OutputOptions;
 use commands::text::note;
 use config::{SecretFileError, read_secret};
 use kernel::base::format::hex;
-use kernel::checks::exchange::{self, Request, Seed, Transport};
-use kernel::checks::hop::Hop;
-use kernel::checks::result::CheckOutcome;
-use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::interface::{Evaluation, Slot};
+use kernel::model::checks::{CheckOutcome, Request, Seed, Transport, exchange};
+use kernel::model::policies::{Evaluation, Slot};
+use kernel::observe::checks::hop::Hop;
+use kernel::observe::checks::secret::PLACEHOLDER;
 use kernel::{Digest, Settings};
 use net::cluster_time::system_time_ms;
 use probe::{Exchange, Prober, Timing};
@@ -29,10 +28,11 @@ use serde_json::{Map, Value};
 
 use self::list::ListCheck;
 use self::report::Report;
-pub(super) use self::report::redirect_target;
 use self::url::{HTTP_CHECK, ServiceUrl, TCP_CHECK, default_component};
 use super::author::component::{create_engine, read_component, read_config, rejected, slot_of};
 use crate::list_file::{ColumnOptions, ListSource, ReadingOptions};
+
+pub(super) use self::report::redirect_target;
 
 const DEFAULT_TIMEOUT: &str = "10s";
 

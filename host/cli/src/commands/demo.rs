@@ -13,7 +13,7 @@ use config::json::ConfigInput;
 use config::{Component, PolicyFile, PolicySource};
 use kernel::Settings;
 use kernel::base::limits::{SEATS, VALIDATORS};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use tempfile::TempDir;
 
 use crate::commands::author::build::build_trial;

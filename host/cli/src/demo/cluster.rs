@@ -17,20 +17,15 @@ use std::time::Duration;
 
 use api::problem::Problem;
 use config::Role;
-use kernel::checks::filter::Network;
-use kernel::policies::interface::Slot;
-use kernel::records::validators::Validator;
+use kernel::model::policies::Slot;
+use kernel::model::records::Validator;
+use kernel::observe::checks::filter::Network;
 use kernel::{Amount, AuthMethod, ClusterEvent, Command, NodeId, Operate, Operation, Reply, State};
-use listed::ListedMirror;
-use member::DemoNode;
 use net::listen::Limits;
 use net::listen::http_gate::{HttpGate, HttpLimits};
 use net::listen::proxy::TrustedProxies;
 use net::network_faults::NetworkFaults;
 use node::{LocalValidators, StartOptions};
-use owner::Owner;
-pub use policies::{default_source, source};
-use policies::{policies, swap_text};
 use prometheus_client::metrics::counter::Counter;
 use raft::{ChangeError, RefusalCode};
 use records::RecordsPart;
@@ -44,6 +39,12 @@ use super::mirror::Mirror;
 use crate::client::{ApiClient, claim};
 use crate::failure::Failure;
 use crate::text::pluralize;
+use listed::ListedMirror;
+use member::DemoNode;
+use owner::Owner;
+use policies::{policies, swap_text};
+
+pub use policies::{default_source, source};
 
 /// The super that creates the cluster.
 pub(super) const FOUNDER: &str = "super-1";

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use config::input::{is_too_large, read_line};
+use kernel::model::members::readings::{self, MISSING, NAME_RULE};
+use kernel::model::policies::Slot;
 use kernel::nearest;
-use kernel::policies::interface::Slot;
-use kernel::readings::{self, MISSING, NAME_RULE};
 use tokio::sync::mpsc;
 
 use super::cluster::MAX_LAG;

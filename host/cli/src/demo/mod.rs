@@ -24,27 +24,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::problem::Code;
-use cluster::Cluster;
-pub use cluster::{default_source, source};
 use config::PolicySource;
-use console::{Commands, ConsoleCommand};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{ClusterEvent, NodeId, Operation};
 use policy::Compiler;
-use pool::PoolWatch;
-use screen::{Screen, Status};
-use script::{FlakyFollower, FollowerState, ScriptStep};
 use supernode::group::Applied;
-use tally::Tally;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use user::User;
 
 use crate::client::printable;
 use crate::failure::Failure;
 use crate::text::print_part;
+use cluster::Cluster;
+use console::{Commands, ConsoleCommand};
+use pool::PoolWatch;
+use screen::{Screen, Status};
+use script::{FlakyFollower, FollowerState, ScriptStep};
+use tally::Tally;
+use user::User;
+
+pub use cluster::{default_source, source};
 
 /// Options of the demo.
 #[derive(Clone, Debug)]

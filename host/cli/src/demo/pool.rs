@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::text::sort_text;
 use api::view::StateView;
-use kernel::checks::CheckMode;
-use kernel::checks::report::CheckedRound;
-use kernel::checks::result::CheckOutcome;
+use kernel::model::checks::{CheckMode, CheckOutcome, CheckedRound};
 use kernel::{NodeId, RoundId, State};
 
 use super::tally::name;
@@ -154,8 +152,7 @@ fn names(state: &State, nodes: &[NodeId], limit: usize) -> String {
 #[cfg(test)]
 mod tests {
     use kernel::Seat;
-    use kernel::checks::report::{CheckColumns, CheckReport};
-    use kernel::checks::result::{HostReason, Verdict};
+    use kernel::model::checks::{CheckColumns, CheckReport, HostReason, Verdict};
 
     use super::*;
 

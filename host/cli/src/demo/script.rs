@@ -101,7 +101,7 @@ impl FlakyFollower {
 
 #[cfg(test)]
 mod tests {
-    use kernel::checks::damping::FORGET_ROUNDS;
+    use kernel::model::checks::damping::FORGET_ROUNDS;
 
     use super::*;
 

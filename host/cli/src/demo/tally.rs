@@ -1,8 +1,8 @@
 //! Turns events into lines of text, and counts them for the summary.
 
 use api::view::{MoveView, NodeCounts, operator_name};
-use kernel::policies::interface::Slot;
-use kernel::records::order::Batch;
+use kernel::model::policies::Slot;
+use kernel::model::records::Batch;
 use kernel::{ClusterEvent, Move, MoveCause, NodeId, RoundRecord, Standing, State};
 
 use crate::client::printable;

@@ -2,8 +2,7 @@
 
 use api::header::{Header, random_nonce};
 use kernel::base::envelope::RECORD_TYPE;
-use kernel::records::order::OrderResult;
-use kernel::records::record::Record;
+use kernel::model::records::{OrderResult, Record};
 use net::cluster_time::system_time_ms as now_ms;
 use net::keys::NodeKey;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use commands::failure::Failure;
 use commands::spreadsheet::{key, label_value, whole_number};
 use kernel::base::plain;
-use kernel::members::labels::{LABELS, Labels, WEIGHT};
+use kernel::model::members::labels::{LABELS, Labels, WEIGHT};
 
 use super::{Column, ColumnOptions, LastCell, ReadingOptions, Record, Records};
 

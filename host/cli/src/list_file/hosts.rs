@@ -1,6 +1,7 @@
 //! Says how to write an international host name.
 
-use kernel::checks::service::{Endpoint, NAME_BYTES};
+use kernel::model::checks::Endpoint;
+use kernel::model::checks::service::NAME_BYTES;
 
 /// Names the `xn--` form of a URL's host, if the host has letters such as `ü`.
 ///

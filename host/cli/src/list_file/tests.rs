@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use kernel::members::list::rows::Skip;
+use kernel::rules::members::list::rows::Skip;
 
 use super::*;
 

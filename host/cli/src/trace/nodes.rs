@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use commands::failure::Failure;
 use kernel::base::plain;
-use kernel::members::labels::visible_text;
+use kernel::model::members::labels::normal::visible_text;
 
 use super::quote;
 use super::sorter::{Key, Sorter};

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use commands::failure::Failure;
 use commands::text::format_duration;
+use kernel::model::rounds::{Bits, Presence};
 use kernel::replay::backtest::{Trace, TraceRound};
-use kernel::round::{Bits, Presence};
 use store::RoundFilter;
 
 use super::sorter::{Key, Sorted, Sorter};

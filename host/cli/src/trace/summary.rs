@@ -1,7 +1,7 @@
 //! How a trace was understood, so that the reader of a report can check it.
 
 use commands::failure::Failure;
-use kernel::round::Presence;
+use kernel::model::rounds::Presence;
 use serde_json::{Map, Value, json};
 
 use super::exports::Program;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use commands::failure::Failure;
-use kernel::round::Presence;
+use kernel::model::rounds::Presence;
 
 use super::exports::{Program, RESULT_CODE};
 use super::header::Header;
@@ -11,12 +11,11 @@ use super::layout::{Layout, Shape};
 use super::nodes::{Nodes, ValuePeriods};
 use super::sheet::{Line, Row, Sheet};
 use super::sorter::{Sorted, Sorter};
-use super::source;
 use super::status::{self, Statuses, Vocabulary};
 use super::timeline::{Mark, Meaning};
 use super::times::Clock;
 use super::values::ValueReader;
-use super::{Columns, Content, TraceOptions, quote};
+use super::{Columns, Content, TraceOptions, quote, source};
 
 /// Reads a trace in CSV.
 pub fn read(sheet: Sheet, clock: &mut Clock, options: &TraceOptions) -> Result<Content, Failure> {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use commands::failure::Failure;
-use kernel::round::Presence;
+use kernel::model::rounds::Presence;
 
 use super::Share;
 use super::nodes::Nodes;

@@ -7,7 +7,8 @@ use std::iter::Peekable;
 
 use commands::failure::Failure;
 use commands::spreadsheet::whole_number;
-use kernel::readings::{self, MISSING, ReadingError, ReadingNames};
+use kernel::model::members::readings::{self, MISSING};
+use kernel::model::members::{ReadingError, ReadingNames};
 use kernel::replay::backtest::ReportedValue;
 
 use super::layout::Layout;

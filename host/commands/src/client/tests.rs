@@ -6,8 +6,10 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
+use super::change::is_outcome_unknown;
 use super::connection::is_same_machine;
-use super::signed::{SIGNED_VALIDITY_MS, claim_payload};
+use super::signed::{SIGNED_VALIDITY_MS, SigningContext, account, claim_payload};
+use super::token::{Secret, Token};
 use super::*;
 
 #[test]

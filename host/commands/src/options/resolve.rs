@@ -9,7 +9,7 @@ use api::view::{Members, NodeView, Nodes, ValidatorsView};
 use config::Role;
 use futures_util::future::BoxFuture;
 use kernel::base::text::trim_copied;
-use kernel::members::list::is_member_name;
+use kernel::model::members::list::is_member_name;
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError, nearest};
 use serde_json::Value;
 

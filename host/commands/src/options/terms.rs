@@ -1,7 +1,7 @@
 //! The options for what a new follower gets with its invitation or admission.
 
 use clap::Args;
-use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::model::checks::{Endpoint, ServiceError};
 
 use super::publicity::PublicityOptions;
 use super::values::{public_key, server_name};

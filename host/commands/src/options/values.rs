@@ -1,10 +1,12 @@
 //! Parsers for the values of options that several commands have.
 
-use config::{self, PeerAddress, Role};
+use config;
+use config::{PeerAddress, Role};
 use kernel::NodeId;
 use kernel::base::limits::{OBJECTION_CHARS, REASON_CHARS};
 use kernel::base::plain;
-use kernel::checks::service::{Service, ServiceError};
+use kernel::model::checks::{Service, ServiceError};
+use kernel::model::policies::{Slot, UnknownSlot};
 
 use crate::failure::Failure;
 
@@ -52,17 +54,17 @@ pub fn server_name(text: &str) -> Result<String, ServiceError> {
 }
 
 /// Parses a slot's name on the command line.
-pub fn slot(text: &str) -> Result<kernel::policies::interface::Slot, String> {
-    text.parse().map_err(|error: kernel::policies::interface::UnknownSlot| error.to_string())
+pub fn slot(text: &str) -> Result<Slot, String> {
+    text.parse().map_err(|error: UnknownSlot| error.to_string())
 }
 
 /// Rejects the slots that decide no rounds, for commands about rounds.
-pub fn require_round_slot(slot: kernel::policies::interface::Slot) -> Result<(), Failure> {
-    if kernel::policies::interface::Slot::OF_ROUNDS.contains(&slot) {
+pub fn require_round_slot(slot: Slot) -> Result<(), Failure> {
+    if Slot::OF_ROUNDS.contains(&slot) {
         return Ok(());
     }
 
-    if slot == kernel::policies::interface::Slot::Check {
+    if slot == Slot::Check {
         return Err(Failure::usage(
             "a check judges the replies of services, which are not stored, so it has no rounds to replay",
             "try it on one service with `pingward check URL`, or on all nodes while checks.mode is `observe`",

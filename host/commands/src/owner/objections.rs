@@ -6,7 +6,7 @@ use api::view::{self, NodeDetail, ObjectionView};
 use clap::{Args, Subcommand};
 use http::Method;
 use kernel::Standing;
-use kernel::members::owner::objection::ObjectionStatus;
+use kernel::rules::members::owner::objection::ObjectionStatus;
 use serde_json::Value;
 
 use crate::block_on;

@@ -3,7 +3,7 @@
 use api::payload::PayoutAddressPayload;
 use api::view::Ownership;
 use clap::Args;
-use kernel::points::address::{AddressError, PayoutAddress};
+use kernel::model::points::{AddressError, PayoutAddress};
 
 use super::keys::name;
 use super::several::{Requests, Results};

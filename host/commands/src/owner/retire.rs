@@ -4,7 +4,7 @@ use api::payload::RetirementPayload;
 use api::view::RetirementView;
 use clap::Args;
 use kernel::base::plain;
-use kernel::points::address::PayoutAddress;
+use kernel::model::points::PayoutAddress;
 
 use crate::failure::Failure;
 use crate::options::confirm::ConfirmOptions;

@@ -3,7 +3,7 @@
 use api::typed::Typed;
 use api::view::{ForecastFit, NetworkForecast, NodeForecast, NodeView, ScoredConstants};
 use clap::{Args, Subcommand};
-use kernel::members::reliability::NoForecast;
+use kernel::rules::members::reliability::NoForecast;
 
 use crate::block_on;
 use crate::client::pages::{List, Page, Position};
@@ -12,9 +12,8 @@ use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::duration::whole_units;
 use crate::options::output::Format;
-use crate::options::pages;
-use crate::options::resolve;
 use crate::options::source::ReadOptions;
+use crate::options::{pages, resolve};
 use crate::read::figures::known_figures;
 use crate::text::{Columns, field, pluralize, print, short};
 

@@ -7,14 +7,9 @@ mod text;
 use api::view::{self, NodeState, NodeView, StateFilter, UptimeShare};
 use clap::builder::PossibleValuesParser;
 use clap::{Args, Subcommand};
-use kernel::members::labels::LabelFilter;
-use kernel::members::list::is_member_name;
-use remove::RemoveNodes;
+use kernel::model::members::LabelFilter;
+use kernel::model::members::list::is_member_name;
 use serde::Deserialize;
-pub use set::LabelFile;
-use set::SetNode;
-use text::{Uptimes, sorted_nodes_text};
-pub use text::{node_text, nodes_text};
 
 use crate::block_on;
 use crate::client::pages::List;
@@ -24,6 +19,12 @@ use crate::options::output::Format;
 use crate::options::pages::{Listing, PageOptions};
 use crate::options::source::ReadOptions;
 use crate::text::{note, print_part};
+use remove::RemoveNodes;
+use set::SetNode;
+use text::{Uptimes, sorted_nodes_text};
+
+pub use set::LabelFile;
+pub use text::{node_text, nodes_text};
 
 /// A table with more nodes than one can count at a glance ends with their number.
 const COUNTABLE_NODES: usize = 20;

@@ -7,9 +7,8 @@ use api::view::{
     self, Alert, ClusterAlerts, ComingRule, GroupStatus, OwnStatus, Refusals, RefusedNode, RulesView, SlotRules,
 };
 use clap::Args;
-use kernel::members::welcome::ScheduledKind;
-use kernel::records::budget::Budget;
-use network::Network;
+use kernel::rules::records::budget::Budget;
+use kernel::rules::rounds::welcome::ScheduledKind;
 
 use super::{checks, state};
 use crate::client::decode;
@@ -21,6 +20,7 @@ use crate::text::{
     NONE, duration_text, field, fits_screen, format_duration, pairs, pluralize, rounds, sentence, short, time,
 };
 use crate::{block_on, renaming};
+use network::Network;
 
 /// The rows that a short terminal leaves out, in this order.
 const ROUTINE_ROWS: [&str; 12] = [

@@ -5,9 +5,8 @@ use std::io;
 use std::path::Path;
 
 use api::view::{RecordRange, to_json};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::supers::backup::inventory::{DueRecords, Inventory, Outcome, Source};
+use kernel::model::records::{RecordSet, SealedBatch};
+use kernel::restore::backup::inventory::{DueRecords, Inventory, Outcome, Source};
 use store::BackupError;
 use store::backup_records::{Frame, RecordFile, Section, Summary};
 

@@ -10,10 +10,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::directory::{Directory, Signers, ValidatorEntry};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::tenure::ProofScope;
-use kernel::supers::backup::inventory::DueRecords;
+use kernel::model::records::{ProofScope, RecordSet, SealedBatch};
+use kernel::restore::backup::inventory::DueRecords;
 use tokio::time::{Instant, sleep};
 use wire::records::{MESSAGE_BYTES, read_import};
 

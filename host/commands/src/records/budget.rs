@@ -6,7 +6,7 @@ use std::path::Path;
 use api::view::Unit;
 use config::{Config, Storage};
 use follower::BudgetSource;
-use kernel::records::budget::Budget;
+use kernel::rules::records::budget::Budget;
 
 /// A follower's budget on the disk of `folder`; `None` if nothing limits it.
 pub(crate) fn measure(config: &Config, folder: &Path) -> io::Result<Option<Budget>> {

@@ -13,14 +13,10 @@ use std::path::{Path, PathBuf};
 
 use api::problem::Code;
 use api::view::{ImportedRecords, RecordRange, to_json};
-use batches::Batches;
 use clap::Args;
 use http::Method;
-use input::Input;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use serde_json::{Value, json};
-use tally::{Omission, Tally};
-use upload::Upload;
 
 use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::read_signed_keys;
@@ -31,6 +27,10 @@ use crate::options::confirm::ConfirmOptions;
 use crate::options::connection::ConnectionOptions;
 use crate::progress::ProgressBar;
 use crate::text::{note, pluralize};
+use batches::Batches;
+use input::Input;
+use tally::{Omission, Tally};
+use upload::Upload;
 
 const HINT: &str = "use the output of `pingward record watch --after 0 --once --output json`";
 

@@ -5,7 +5,7 @@ use api::request::ReopenSetBody;
 use api::view::Changed;
 use clap::Args;
 use http::Method;
-use kernel::records::tenure::Tenure;
+use kernel::model::records::Tenure;
 
 use super::sets::{NEW_KEYS_ADVICE, find_set, read_directory, sets_text};
 use crate::failure::Failure;

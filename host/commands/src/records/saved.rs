@@ -9,10 +9,7 @@ use api::header::Header;
 use api::view::{CertificateView, RecordView, SignatureView, SignedTimeView};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kernel::records::certificate::{Attestation, Certificate, Proof, Verdict};
-use kernel::records::record::Record;
-use kernel::records::sealed_batch::SealedRecord;
-use kernel::records::times::{SignedTime, SignedTimes};
+use kernel::model::records::{Attestation, Certificate, Proof, Record, SealedRecord, SignedTime, SignedTimes, Verdict};
 use kernel::{Digest, LogIndex, NodeId, Signature};
 use wire::records::RecordWithProof;
 

@@ -6,8 +6,8 @@ use api::view::{Changed, to_json};
 use clap::Args;
 use http::Method;
 use kernel::NodeId;
-use kernel::records::tenure::{Span, Tenure};
-use kernel::records::validators::least_quorum;
+use kernel::model::records::validators::least_quorum;
+use kernel::model::records::{Span, Tenure};
 use serde::Serialize;
 
 use super::saved::keys::open_keys;

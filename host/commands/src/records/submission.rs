@@ -8,7 +8,7 @@ use api::view::Submitted;
 use clap::ValueEnum;
 use http::Method;
 use kernel::Digest;
-use kernel::records::review::POLICY_FAULT_REASON;
+use kernel::model::records::review::POLICY_FAULT_REASON;
 use serde_json::Value;
 use tokio::time::timeout;
 

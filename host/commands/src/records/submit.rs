@@ -13,7 +13,7 @@ use api::view::Status;
 use clap::Args;
 use config::input;
 use kernel::base::limits::RECORD_BODY;
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use kernel::{Digest, NodeId};
 use net::cluster_time::system_time_ms;
 use rest::signed::read_well_formed_envelope;

@@ -4,17 +4,11 @@ use std::path::PathBuf;
 
 use api::directory::{Directory, SetError, Signers};
 use api::view::{RecordView, to_json};
-use authors::AuthorOptions;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
-use kernel::records::certificate::Certificate;
-use kernel::records::tenure::ProofScope;
-use numbers::RecordNumbers;
-use reliance::Reliance;
+use kernel::model::records::{Certificate, ProofScope};
 use serde_json::Value;
-use spool::Spool;
-use summary::{ProvenFacts, Summary};
 
 use super::saved::file::{SavedFile, SavedRecord};
 use super::saved::keys::{check_signatures, read_keys};
@@ -24,6 +18,11 @@ use super::submit::{LONG_FILE_HINT, read_body};
 use crate::failure::Failure;
 use crate::options::output::{Format, indented};
 use crate::text::{pluralize, print};
+use authors::AuthorOptions;
+use numbers::RecordNumbers;
+use reliance::Reliance;
+use spool::Spool;
+use summary::{ProvenFacts, Summary};
 
 mod authors;
 mod numbers;

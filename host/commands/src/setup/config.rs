@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use config::{self, Config, PolicySource, Role};
+use config;
+use config::{Config, PolicySource, Role};
 use kernel::Settings;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use net::listen::certificate::Certificate;
 use serde_json::{Map, Value, json};
 

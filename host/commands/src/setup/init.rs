@@ -379,7 +379,7 @@ pub fn start_command(file: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::checks::service::Service;
+    use kernel::model::checks::Service;
 
     use super::*;
     use crate::version::Build;

@@ -4,22 +4,22 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use api::text::format_utc;
-use api::text::node_page;
+use api::text::{format_utc, node_page};
 use clap::Args;
-use config::{self, Config, PeerAddress, Role};
+use config;
+use config::{Config, PeerAddress, Role};
 use follower::role::messages::explain_admission;
-use kernel::members::admission::AdmissionError;
-use kernel::supers::permits::Applicant;
+use kernel::model::access::Applicant;
+use kernel::model::members::AdmissionError;
 use kernel::{NodeId, ProtocolVersion};
-use local::data_dir;
-use local::files;
+use local::{data_dir, files};
 use net::dial::host_port;
 use net::joining::applicant::token_file;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::joining::token::{JoinToken, TOKEN_BYTES, TokenError, read_invitation};
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
+use server::gitignore;
 
 use super::init::{NewNode, NodeOptions, folder_name, print_files};
 use super::{machine, run};
@@ -33,7 +33,6 @@ use crate::options::output::OutputOptions;
 use crate::program::Program;
 use crate::records::budget;
 use crate::text::note;
-use server::gitignore;
 
 pub(super) const TOKEN_VARIABLE: &str = "PINGWARD_JOIN_TOKEN";
 const TOKEN_HINT: &str = "ask the cluster's operator for a token from `pingward token create`";

@@ -8,7 +8,7 @@ use std::time::Duration;
 use config::{Config, PeerAddress, Role};
 use futures_util::future::select_ok;
 use kernel::is_name;
-use kernel::supers::elections::Timing;
+use kernel::rules::group::elections::Timing;
 use net::dial::free_port;
 use net::joining::client::{Description, SetupClient, SetupError};
 use net::keys::NodeKey;

@@ -16,7 +16,7 @@ use kernel::base::envelope::{
 };
 use kernel::base::limits::{APPROVERS, SETTING_CHANGES};
 use kernel::base::plain;
-use kernel::points::address::PayoutAddress;
+use kernel::model::points::PayoutAddress;
 use serde::de::DeserializeOwned;
 
 use crate::client::printable;

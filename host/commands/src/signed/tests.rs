@@ -5,7 +5,7 @@ use kernel::base::envelope::{CLAIM_TYPE, OWNER_TYPE};
 use kernel::{Command, Genesis};
 use serde_json::json;
 
-use super::request::{create_file, file_text};
+use super::request::{Request, create_file, file_text};
 use super::sign::requests_text;
 use super::submit::read_requests;
 use super::summary::Summary;

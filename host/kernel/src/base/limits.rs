@@ -1,5 +1,5 @@
 //! Fixed limits that are part of the protocol, each with the reason for it. Limits that an operator can change are in
-//! [`settings`](crate::machine::settings). Limits of one machine, such as its connections, are in the node's config.
+//! [`settings`](crate::model::settings). Limits of one machine, such as its connections, are in the node's config.
 
 /// Permits that have not expired: more than all supers and validators together. Invitations have the same limit of their
 /// own. All of them are in a row that every commit writes.

@@ -12,23 +12,25 @@
 use core::fmt;
 use std::collections::VecDeque;
 
-use crate::points::statement::{Statement, StatementTree};
-use crate::policies::interface::Policy;
+use crate::model::points::Statement;
+use crate::model::policies::Policy;
+use crate::rules::points::statement::StatementTree;
 use crate::{
     Command, Digest, Feature, FeatureLevel, LogIndex, NodeId, Outcome, Rejection, RoundId, RowWrite, Settle, State,
 };
+use settlement::Base;
 
 mod compare;
 mod cosigner;
 mod settlement;
 pub mod summary;
+mod verdicts;
+
 #[cfg(test)]
 mod tests;
-mod verdicts;
 
 pub use compare::StoredRows;
 pub use cosigner::{Checkpoint, Cosigner, OPEN_STATEMENTS, Refusal, RefusalState};
-use settlement::Base;
 
 /// Number of derived statements that wait for their seal. A seal normally follows within a round.
 const DERIVED_STATEMENTS: usize = 4_096;

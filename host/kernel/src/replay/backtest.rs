@@ -7,27 +7,27 @@
 //!
 //! Invariant: the same steps and policies give the same score on any machine.
 
+use std::borrow::Cow;
+
+use crate::model::members::QueueState;
+use crate::model::policies::PolicyRow;
+use crate::replay::shadow::Shadow;
+use crate::replay::simulation::{Decide, Rules};
+use crate::{Command, Digest, NodeId, Settings, State};
+use recording::settles_suspect_round;
+use score::Sighting;
+use trace::TraceCluster;
+
 mod comparison;
 mod recording;
 mod score;
 pub mod signing;
 mod trace;
 
-use std::borrow::Cow;
-
 pub use comparison::{ChangedMember, Comparison, DifferenceKind};
-use recording::settles_suspect_round;
 pub use recording::{RecordedEntry, Recording};
-use score::Sighting;
 pub use score::{Exclusions, MemberScore, Sample, Score};
-use trace::TraceCluster;
 pub use trace::{ReportedValue, Trace, TraceRound};
-
-use crate::members::QueueState;
-use crate::policies::PolicyRow;
-use crate::replay::shadow::Shadow;
-use crate::replay::simulation::{Decide, Rules};
-use crate::{Command, Digest, NodeId, Settings, State};
 
 /// The input of a run.
 #[derive(Clone, Debug)]

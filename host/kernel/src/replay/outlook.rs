@@ -11,12 +11,12 @@
 use std::collections::BTreeMap;
 
 use crate::base::format::format_duration;
-use crate::members::warning::{Warning, WarningCause};
-use crate::members::{Member, QueueState};
-use crate::policies::interface::{Policy, Slot};
-use crate::readings::ReadingColumns;
+use crate::model::members::{Member, QueueState, ReadingColumns, Warning, WarningCause};
+use crate::model::policies::{Policy, Slot};
+use crate::model::rounds::partial::rtt_code;
+use crate::model::rounds::{Bits, Presence, Report, SeatReport, fact};
+use crate::observe::rounds::guard;
 use crate::replay::simulation::{NextRound, Rules, SortedLookup, record};
-use crate::round::{Bits, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{Digest, NodeId, RoundRecord, Standing, State};
 
 /// Maximum number of rounds that a policy is run forward.

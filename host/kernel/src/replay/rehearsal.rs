@@ -2,15 +2,16 @@
 //! config that is valid but does not fit this cluster, and reports it as a [`Concern`]. [`signing`] does the same for a
 //! signing policy.
 
-pub mod signing;
-
 use core::fmt;
 
 use crate::base::format::pluralize;
-use crate::policies::calls::{DecisionInputs, Inputs};
-use crate::policies::interface::{Evaluation, Fault, Judgement, Policy, Reward, Slot, Tariff, presence};
-use crate::round::Report;
+use crate::model::policies::interface::presence;
+use crate::model::policies::{Evaluation, Fault, Judgement, Policy, Reward, Slot, Tariff};
+use crate::model::rounds::Report;
+use crate::rules::rounds::calls::{DecisionInputs, Inputs};
 use crate::{Digest, NodeId, Standing, State};
+
+pub mod signing;
 
 /// The time of a sample pay day: midnight UTC on 1 July 2027. It begins a month, and it is a multiple of 7 and of 30
 /// days, so most periods end there.
@@ -235,8 +236,8 @@ mod tests {
     use core::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::policies::interface::{Call, Description, FaultKind};
-    use crate::round::cause;
+    use crate::model::policies::{Call, Description, FaultKind};
+    use crate::model::rounds::cause;
     use crate::testing::NativePolicy;
     use crate::transcripts::world::{SimulatedRound, World, node, policy};
     use crate::{Command, Settings};

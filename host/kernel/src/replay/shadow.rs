@@ -18,10 +18,9 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::members::Member;
-use crate::members::admission::Terms;
-use crate::policies::interface::{Fault, Slot, presence};
-use crate::policies::{PolicyRow, ScheduledActivation};
+use crate::model::members::{Member, Terms};
+use crate::model::policies::interface::presence;
+use crate::model::policies::{Fault, PolicyRow, ScheduledActivation, Slot};
 use crate::replay::simulation::{Decide, NextRound, Rules, SortedLookup, record};
 use crate::replay::worst::WorstStanding;
 use crate::{

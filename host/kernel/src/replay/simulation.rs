@@ -9,14 +9,14 @@
 
 use core::iter::Peekable;
 
-use crate::members::{Member, QueueState};
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{Slot, presence};
-use crate::policies::{PolicyRow, ScheduledActivation};
-use crate::round::{Bits, Indexed, Presence, Report, fact};
+use crate::model::members::{Member, QueueState};
+use crate::model::policies::interface::presence;
+use crate::model::policies::{PolicyRow, ScheduledActivation, Slot};
+use crate::model::rounds::{Bits, Indexed, Presence, Report, fact};
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::{
-    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, Move, NodeId, Operate, Operation, Outcome, RoundId,
-    RoundRecord, RowWrite, Settle, Standing, State,
+    AuthMethod, Command, Digest, Effects, LogIndex, Meta, Mode, Move, NodeId, Operate, Operation, Outcome, RoundRecord,
+    RowWrite, Settle, Standing, State,
 };
 
 /// Runs the active policies of a simulation on their inputs, and builds the settlement.
@@ -150,6 +150,15 @@ impl State {
         };
         self.apply_in(Mode::Simulated, self.meta.applied, &Command::Operate(operate));
     }
+
+    /// A copy for the rehearsal of a policy that need not be staged. It has only the policy's own slot, and the limits
+    /// that will apply when the policy decides.
+    pub fn with_candidate(&self, policy: Digest, row: &PolicyRow) -> Self {
+        let mut copy = self.copy_for(row.slot);
+        copy.meta.settings.copy_limits(&self.latest_settings());
+        copy.policies.entry(policy).or_insert_with(|| row.clone());
+        copy
+    }
 }
 
 impl Member {
@@ -177,11 +186,6 @@ impl Member {
         let was_down = was_silent && self.profile.without_service_since.is_none();
         was_down || self.stays_away_after_ban(meta)
     }
-
-    /// Whether the member's follower asks to end its suspension, in the round after `settled`.
-    pub(crate) fn asks_to_return(&self, settled: RoundId, presence: Presence) -> bool {
-        self.hot.standing == Standing::Suspended && self.hot.until <= settled && presence == Presence::Up
-    }
 }
 
 impl Report {
@@ -207,7 +211,7 @@ impl Report {
 
         let seats = self.seats.iter().map(|seat| {
             let rtt = if seat.rtt.is_empty() { Vec::new() } else { column(&seat.rtt, &old_positions, 0) };
-            crate::round::SeatReport { rtt, ..seat.clone() }
+            crate::model::rounds::SeatReport { rtt, ..seat.clone() }
         });
         let checks = self.checks.as_ref().map(|checks| checks.select(queue.len(), |at| *old_positions.get(at)?));
 

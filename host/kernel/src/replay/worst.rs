@@ -2,7 +2,7 @@
 //!
 //! A comparison of only the last standings would hide a ban that is over.
 
-use crate::members::Member;
+use crate::model::members::Member;
 use crate::{RoundId, Standing};
 
 crate::named_enum! {

@@ -1,11 +1,12 @@
 //! Small policies that need no WebAssembly. A policy is written `name` or `name:NUMBER,..`.
 
 use crate::Standing;
-use crate::checks::exchange::Transport;
-use crate::policies::interface::{
-    Call, Description, Evaluation, Fault, FaultKind, Judgement, Members, Policy, Reward, Slot, Tariff, flag, presence,
+use crate::model::checks::Transport;
+use crate::model::policies::interface::{flag, presence};
+use crate::model::policies::{
+    Call, Description, Evaluation, Fault, FaultKind, Judgement, Members, Policy, Reward, Slot, Tariff,
 };
-use crate::records::review::Review;
+use crate::model::records::Review;
 
 /// A native policy, parsed from its text.
 #[derive(Clone, Debug)]

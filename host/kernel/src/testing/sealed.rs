@@ -1,8 +1,6 @@
 //! Sealed batches for code that checks no signatures.
 
-use crate::records::certificate::{Attestation, Certificate, Verdict};
-use crate::records::record::Record;
-use crate::records::sealed_batch::SealedBatch;
+use crate::model::records::{Attestation, Certificate, Record, SealedBatch, Verdict};
 use crate::{ClusterId, Digest, Genesis, LogIndex, NodeId};
 
 /// A batch with the one record `number`. Its root differs for each `history`.

@@ -4,10 +4,9 @@ use super::print;
 use super::run::Words;
 use super::world::{SimulatedRound, World, name};
 use crate::ClusterEvent;
-use crate::checks::result::{CheckResult, HostReason};
-use crate::checks::tests::{AGE, checked, measured, service};
-use crate::round::PartialReport;
-use crate::round::facts::RoundFacts;
+use crate::model::checks::{CheckResult, HostReason};
+use crate::model::rounds::{PartialReport, RoundFacts};
+use crate::observe::checks::tests::{AGE, checked, measured, service};
 
 /// Activates a check, and adds members with services. Rounds then take 1 s.
 pub(super) fn add_services(world: &mut World, members: &[&str]) {

@@ -4,12 +4,10 @@
 use minicbor::{Decode, Encode};
 
 use super::world::{START_MS, SimulatedRound, World, node, policy};
-use crate::members::{Absence, ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
-use crate::points::compensate::{CompensationKeys, PaidKey};
-use crate::points::ledger::{Account, LastTransfer, Wallet};
-use crate::policies::interface::{Fault, FaultKind, Slot};
-use crate::policies::{DeadlineLeaders, ScheduledActivation, ShadowRun, SlotRow};
-use crate::round::{Presence, SeatRow};
+use crate::model::members::{Absence, ClaimAnswer, Hot, LastClaim, PendingBan, QueueState};
+use crate::model::points::{Account, CompensationKeys, LastTransfer, PaidKey, Wallet};
+use crate::model::policies::{DeadlineLeaders, Fault, FaultKind, ScheduledActivation, ShadowRun, Slot, SlotRow};
+use crate::model::rounds::{Presence, SeatRow};
 use crate::{
     Amount, AuthMethod, ChangeLogEntry, Claim, Command, Compensation, Digest, FeatureLevel, Genesis, Leave, LedgerLine,
     LineKind, LogIndex, MemberNumber, Meta, Move, MoveCause, Operate, OperateIf, Operation, Points, ProtocolVersion,
@@ -59,7 +57,7 @@ fn hot() -> Hot {
         serves_ban: false,
         is_held: false,
         continues_exclusion: false,
-        away: crate::members::away::TimeAway::default(),
+        away: crate::model::members::facts::TimeAway::default(),
     }
 }
 

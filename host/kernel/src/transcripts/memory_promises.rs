@@ -6,12 +6,11 @@ use test_support::seeds;
 
 use super::world::{SimulatedRound, World, node};
 use crate::base::random::Random;
-use crate::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
-use crate::policies::interface::{FaultKind, Slot};
-use crate::policies::memory::handover::MAX_MEMORIES;
-use crate::policies::memory::layout::Layout;
-use crate::policies::{MemoryPlace, Switch};
-use crate::supers::restore::report::Subject;
+use crate::model::policies::{FaultKind, Layout, MemoryPlace, Slot};
+use crate::model::restore::Subject;
+use crate::model::settings::config_file::{FileEntry, FileKey, FileReading, FileValue};
+use crate::rules::policies::Switch;
+use crate::rules::policies::memory::handover::MAX_MEMORIES;
 use crate::testing::{self, PolicyUpload};
 use crate::{AuthMethod, Command, FeatureLevel, Operate, Operation, Settings};
 

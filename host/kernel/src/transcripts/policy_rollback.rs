@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::world::{SimulatedRound, World, node, policy};
-use crate::policies::interface::Slot;
+use crate::model::policies::Slot;
 use crate::testing::PolicyUpload;
 use crate::{Command, Compensation, NodeId, Operation, Points, RoundId, RowWrite, Settings, Standing, State};
 
@@ -105,7 +105,7 @@ impl Twins {
     /// Checks that both clusters have the same standings, strikes, points, queue and active policies.
     fn assert_same(&self) {
         let members = |state: &State| -> Vec<(NodeId, Standing, u16, Points, bool)> {
-            let row = |(node, member): (&NodeId, &crate::members::Member)| {
+            let row = |(node, member): (&NodeId, &crate::model::members::Member)| {
                 let hot = &member.hot;
                 (*node, hot.standing, hot.strikes, hot.earned, hot.queue_state.is_queued())
             };

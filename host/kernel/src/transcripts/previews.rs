@@ -11,11 +11,11 @@ use test_support::seeds;
 use super::random::CommandGenerator;
 use super::world::{SimulatedRound, World};
 use crate::base::random::Random;
-use crate::members::Hello;
-use crate::members::owner::OwnerAction;
-use crate::operator::preview::SettingEffect;
-use crate::points::payout::{CutOff, Payout, PayoutPlan, PayoutRequest};
-use crate::policies::interface::{FaultKind, Slot};
+use crate::model::members::{Hello, OwnerAction};
+use crate::model::points::{CutOff, Payout, PayoutRequest};
+use crate::model::policies::{FaultKind, Slot};
+use crate::replay::preview::SettingEffect;
+use crate::rules::points::payout::PayoutPlan;
 use crate::{
     AuthMethod, Command, Digest, FeatureLevel, Ip, Join, LogIndex, NodeId, Operate, Operation, Outcome, Points,
     ProtocolVersion, Rejection, Reply, RoundId, RowWrite, SettingChange, Settings, State, testing,
@@ -107,7 +107,7 @@ fn payout_request(state: &State, random: &mut Random) -> PayoutRequest {
         request.until = Some(CutOff::new(state.meta.stamp_ms, state.payouts.len() as u32, limits));
     }
 
-    let mut request = crate::points::payout::tests::previewed(state, request);
+    let mut request = crate::rules::points::payout::tests::previewed(state, request);
     if random.below(5) == 0 {
         request.digest = Some(Digest::of(b"another preview"));
     }

@@ -1,12 +1,10 @@
 //! Formats outcomes and state as text for transcripts.
 
 use super::world::{World, name};
-use crate::checks::pool::PoolEntry;
-use crate::policies::interface::Slot;
-use crate::records::order::OrderResult;
-use crate::round::blame::Excuse;
-use crate::round::cause;
-use crate::round::facts::RoundFacts;
+use crate::model::policies::Slot;
+use crate::model::records::OrderResult;
+use crate::model::rounds::{Excuse, RoundFacts, cause};
+use crate::rules::checks::pool::PoolEntry;
 use crate::{ClusterEvent, Digest, MoveCause, NodeId, Outcome, Rejection, Reply, RoundId, RoundRecord, State};
 
 /// The lines of an outcome. `short`: without the summary of a settled round.

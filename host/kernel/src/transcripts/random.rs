@@ -8,12 +8,12 @@ use test_support::seeds;
 
 use super::stored_rows::{check_encoding, check_roundtrip};
 use super::world::{SimulatedRound, World, node, policy};
+use crate::apply::idempotency::request_digest;
 use crate::base::limits::{COMPENSATION_POINTS, COMPENSATIONS, SELECTED_NODES};
 use crate::base::random::Random;
-use crate::members::owner::OwnerAction;
-use crate::operator::idempotency::request_digest;
-use crate::policies::interface::{Fault, FaultKind, Slot, Tariff};
-use crate::round::{Bits, Indexed};
+use crate::model::members::OwnerAction;
+use crate::model::policies::{Fault, FaultKind, Slot, Tariff};
+use crate::model::rounds::{Bits, Indexed};
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
     Amount, Answer, AuthMethod, Chunk, Claim, ClusterEvent, Command, Compensation, Digest, FeatureLevel, Ip, Leave,

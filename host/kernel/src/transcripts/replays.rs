@@ -8,34 +8,31 @@ use test_support::seeds;
 
 use super::random::CommandGenerator;
 use super::world::{SimulatedRound, World, node, policy};
+use crate::apply::idempotency::request_digest;
 use crate::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, ATTESTATION_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, PAYOUT_ADDRESS_TYPE,
     STATEMENT_TYPE, TRANSFER_TYPE, pae,
 };
 use crate::base::random::Random;
-use crate::checks::spot::SpotChecks;
-use crate::operator::idempotency::request_digest;
-use crate::points::statement::{SealStatement, SignedStatement, StatementTree};
-use crate::policies::approval::ApprovalError;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{Fault, FaultKind, Policy, Slot};
-use crate::records::attempts::RenewAttempt;
-use crate::records::certificate::Attestation;
-use crate::records::order::Order;
-use crate::records::past::RecordFacts;
-use crate::records::record_set::RecordSet;
-use crate::records::seal::Seal;
-use crate::records::tests::{key, submitted};
-use crate::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
+use crate::model::access::signed::tests::{id, payload, sign, signed};
+use crate::model::approvals::ApprovalError;
+use crate::model::checks::SpotChecks;
+use crate::model::points::{SealStatement, SignedStatement};
+use crate::model::policies::{Fault, FaultKind, Policy, Slot};
+use crate::model::records::{
+    Attestation, Evidence, Order, PolicyReadiness, RecordFacts, RecordSet, RenewAttempt, Seal, SignedAttestation,
+    Validator, ValidatorConnected,
+};
+use crate::model::restore::{RecordBackup, ValidatorAhead};
+use crate::model::rounds::cause;
+use crate::model::time::{AdjustTime, ClockOffsets};
 use crate::replay::backtest::{Recording, Run, Score};
 use crate::replay::shadow::{Shadow, StopReason};
 use crate::replay::simulation::Rules;
-use crate::round::cause;
-use crate::signed_requests::tests::{id, payload, sign, signed};
-use crate::supers::backup::RecordBackup;
-use crate::supers::restore::hold::ValidatorAhead;
+use crate::rules::points::statement::StatementTree;
+use crate::rules::records::tests::{key, submitted};
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::testing::{self, NativePolicy, PolicyUpload};
-use crate::time::{AdjustTime, ClockOffsets};
 use crate::{
     Answer, Command, Digest, FeatureLevel, Join, LogIndex, NodeId, OperateIf, OperateOnce, Operation, Outcome,
     Rejection, Seat, Settings, Settle, Signature, State, Unready,

@@ -10,7 +10,7 @@
 //!   printed without their summaries), `stale ERROR` (a settlement that must be rejected), `wait MS`, `level N` (raises
 //!   the feature level), `leader A` (starts a new term with this leader).
 //! - Checks: `services A B` activates a check and adds members with services. `report LETTERS [times=N] [restarted]`
-//!   settles rounds through the real merge. The super's partial report has one [letter](crate::checks::tests::checked)
+//!   settles rounds through the real merge. The super's partial report has one [letter](crate::observe::checks::tests::checked)
 //!   for each member of the queue, or `r` for a refused connection. `report ages=5,31,refused` gives the ages of mirrors
 //!   in seconds instead, of which 30 is the limit.
 //! - Points: `claim A AMOUNT|all seq=N [to=B] [expires=MS]`, `earn A N` (pays points to A),
@@ -32,13 +32,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::world::{START_MS, SimulatedRound, World, name, node, policy};
 use super::{checked_rounds, print};
-use crate::members::admission::Terms;
-use crate::members::owner::OwnerAction;
-use crate::policies::interface::{FaultKind, Slot};
-use crate::records::past::EarlierSets;
-use crate::records::set_limits::SetId;
-use crate::records::validators::Validator;
-use crate::round::cause;
+use crate::model::members::{OwnerAction, Terms};
+use crate::model::policies::{FaultKind, Slot};
+use crate::model::records::{EarlierSets, SetId, Validator};
+use crate::model::rounds::cause;
 use crate::testing::{self, NativePolicy};
 use crate::{
     Amount, Claim, Command, Compensation, Digest, FeatureLevel, Ip, Leave, NodeId, Operation, Outcome, Points,

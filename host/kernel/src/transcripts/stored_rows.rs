@@ -6,17 +6,11 @@ use std::fmt::Debug;
 use minicbor::{Decode, Encode};
 
 use crate::base::cbor::to_bytes;
-use crate::machine::attachment::Attachment;
-use crate::members::reliability::PastBlock;
-use crate::members::{Hot, Profile};
-use crate::operator::idempotency::AnsweredRequest;
-use crate::points::ledger::Wallet;
-use crate::points::payout::{Payout, PayoutRow};
-use crate::policies::interface::Slot;
-use crate::policies::{MemoryPlace, PolicyRow, SlotRow};
-use crate::records::order::{Batch, BatchContents};
-use crate::records::usage::{Usage, UsageKey};
-use crate::records::validators::Validators;
+use crate::model::access::{AnsweredRequest, Attachment};
+use crate::model::members::{Hot, PastBlock, Profile};
+use crate::model::points::{Payout, PayoutRow, Wallet};
+use crate::model::policies::{MemoryPlace, PolicyRow, Slot, SlotRow};
+use crate::model::records::{Batch, BatchContents, Usage, UsageKey, Validators};
 use crate::{ChangeLogEntry, Digest, LogIndex, MemberNumber, Meta, NodeId, RowWrite, State};
 
 /// The latest row of each key. Of history, only a digest is kept.

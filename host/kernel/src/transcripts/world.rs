@@ -4,17 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::stored_rows::{StoredRows, check_encoding, check_roundtrip};
+use crate::apply::idempotency::request_digest;
 use crate::base::limits::{SEATS, SEQUENCE_MAX};
-use crate::checks::pool_basis::PoolBasis;
-use crate::members::owner::{OwnerAction, OwnerChange, OwnerRequest};
-use crate::members::{Member, QueueState};
-use crate::operator::idempotency::request_digest;
-use crate::points::ledger::Account;
-use crate::points::payout::rows_digest;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::encode_delta;
-use crate::policies::interface::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
-use crate::round::{GuardResult, Presence, Report, SeatReport};
+use crate::model::members::{Member, OwnerAction, OwnerChange, OwnerRequest, QueueState};
+use crate::model::points::Account;
+use crate::model::policies::memory::encode_delta;
+use crate::model::policies::{Call, Fault, FaultKind, Judgement, Policy as _, Reward, Slot};
+use crate::model::rounds::{GuardResult, Presence, Report, SeatReport};
+use crate::rules::checks::pool_basis::PoolBasis;
+use crate::rules::points::payout::rows_digest;
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::{
     Answer, BanColumns, ClusterEvent, Command, CreateCluster, Digest, Effects, FeatureLevel, Join, LogIndex, Mode,
@@ -51,7 +50,7 @@ pub(crate) struct World {
 pub(crate) struct SimulatedRound {
     pub down: BTreeSet<NodeId>,
     pub unknown: BTreeSet<NodeId>,
-    /// Why the round is suspect, as bits of [`cause`](crate::round::cause); 0 = it is trusted.
+    /// Why the round is suspect, as bits of [`cause`](crate::model::rounds::cause); 0 = it is trusted.
     pub causes: u8,
     pub ban_fault: Option<FaultKind>,
     pub reward_fault: Option<FaultKind>,

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use api::events::PolicyEvent;
 use api::view::{ComingRule, RuleView, RulesView, SlotRules, non_empty};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex, PolicyEventKind, RoundId};
 use wire::message::{Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kernel::RoundId;
 use kernel::base::plain;
-use kernel::checks::result::CheckOutcome;
+use kernel::model::checks::CheckOutcome;
 use wire::message::OwnChecks;
 
 /// The result of the round, merged as the supers merge it.
@@ -81,7 +81,7 @@ impl CheckLog {
 
 #[cfg(test)]
 pub mod tests {
-    use CheckOutcome::{Failed, Passed, Unknown};
+    use kernel::model::checks::CheckOutcome::{Failed, Passed, Unknown};
     use wire::message::CheckLine;
 
     use super::*;

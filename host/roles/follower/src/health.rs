@@ -9,12 +9,13 @@ mod runner;
 
 use api::view::{HealthView, reading_numbers};
 use config::{CommandLine, HealthConfig};
-use kernel::readings::ReadingNames;
-pub use output::Output;
+use kernel::model::members::ReadingNames;
 use prometheus_client::metrics::counter::Counter;
-pub use runner::{HealthFailure, HealthRunner, Printed};
 use tokio::sync::watch;
 use tokio::time::sleep;
+
+pub use output::Output;
+pub use runner::{HealthFailure, HealthRunner, Printed};
 
 /// The latest result of the health command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kernel::Standing;
-use kernel::checks::result::CheckOutcome;
-use kernel::members::HelloRejection;
+use kernel::model::checks::CheckOutcome;
+use kernel::model::members::HelloRejection;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

@@ -4,11 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use api::view::{Cause, CauseKind, NodeState};
-use kernel::checks::result::CheckOutcome;
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
-use kernel::members::warning::Warning;
-use kernel::round::Presence;
+use kernel::model::checks::CheckOutcome;
+use kernel::model::members::{AdmissionError, HelloRejection, Warning};
+use kernel::model::rounds::Presence;
 use kernel::{NodeId, RoundId, Standing};
 use local::json_file::JsonFile;
 use net::cluster_time::system_time_ms;

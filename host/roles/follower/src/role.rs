@@ -32,10 +32,10 @@ use api::view::{IncidentView, NodeState, OutageView, StateView};
 use config::PeerAddress;
 use futures_util::future::try_join_all;
 use kernel::base::random::Random;
-use kernel::checks::service::Service;
-use kernel::members::HelloRejection;
-use kernel::readings::{ReadingNames, Reported};
+use kernel::model::checks::Service;
+use kernel::model::members::{HelloRejection, ReadingNames, Reported};
 use kernel::{ClusterId, NodeId, ProtocolVersion, RoundId};
+use net::dial;
 use net::keys::NodeKey;
 use net::known_peers::{KnownPeers, KnownPeersError};
 use net::network_faults::NetworkFaults;
@@ -47,8 +47,10 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use wire::message::{FollowerStatus, OwnChecks, SUPERS};
 
+use crate::announced_policies::KnownPolicies;
 use crate::health::Health;
 use crate::metrics::FollowerMetrics;
+use super_selector::SuperSelector;
 
 mod absence;
 mod backoff;
@@ -63,13 +65,10 @@ mod super_stream;
 mod transport;
 mod waits;
 
-use crate::announced_policies::KnownPolicies;
 pub(crate) use backoff::MAX_SPREAD_MS;
 pub use discovery::discover_supers;
-use net::dial;
 pub use net::dial::DialError;
 pub use startup::PreparedFollower;
-use super_selector::SuperSelector;
 
 /// Supers that a follower attaches to at once, until a welcome contains the cluster's setting.
 pub const OBSERVERS: usize = 2;
@@ -131,7 +130,7 @@ pub struct FollowerView {
     pub outdated_round: Option<RoundId>,
     /// Version of the set of validators, as of the last welcome; 0 = there is none.
     pub set_version: u64,
-    /// See [`Welcome::keys_changed_at`](kernel::members::welcome::Welcome::keys_changed_at).
+    /// See [`Welcome::keys_changed_at`](kernel::rules::rounds::welcome::Welcome::keys_changed_at).
     pub keys_changed_at: kernel::LogIndex,
     /// Whether the cluster has ever had validators, also before a restore, as of the last welcome.
     pub may_have_records: bool,

@@ -3,15 +3,13 @@
 
 use std::collections::VecDeque;
 
-use kernel::points::payout::Payout;
-use kernel::points::statement::Statement;
+use compiler::replay::ReplayPolicies;
+use kernel::model::points::{Payout, Statement};
 use kernel::replay::audit::summary::Summary;
 use kernel::replay::audit::{Auditor, Difference, Stop, Totals};
 use kernel::{ClusterId, Command, LogIndex, RoundId, State};
 use policy::Engine;
 use store::{HistoryRows, Store, StoreError, unpack_command};
-
-use compiler::replay::ReplayPolicies;
 
 /// Bytes of commands that are read at a time.
 const READ_BYTES: usize = 1 << 20;

@@ -32,27 +32,24 @@ use api::view::{
     last_success_ms, name_of, non_empty, nonzero_round,
 };
 use kernel::base::limits::OBJECTION_PAUSE_MS;
-use kernel::checks::CheckMode;
-use kernel::checks::service::text_with_address;
-use kernel::members::admission::AdmissionError;
-use kernel::members::{Member, QueueState};
-use kernel::policies::interface::Slot;
+use kernel::model::checks::CheckMode;
+use kernel::model::checks::service::text_with_address;
+use kernel::model::members::{AdmissionError, Member, QueueState};
+use kernel::model::policies::Slot;
+use kernel::model::rounds::{Exception, ExcuseKind, Observation, Presence, RoundFacts, fact};
+use kernel::model::standing::{Grounds, PingResult, Sighting};
 use kernel::replay::outlook::Outlook;
-use kernel::round::blame::ExcuseKind;
-use kernel::round::facts::{Observation, RoundFacts};
-use kernel::round::{Presence, fact};
-use kernel::settlement::exceptions::Exception;
-use kernel::settlement::grounds::{Grounds, PingResult, Sighting};
 use kernel::{NodeId, RoundId, Seat, Standing, State};
-use last_failure::{read_last_failure, round_to_search};
 use rest::access::Caller;
 use store::{Store, StoreError};
-pub use stored::StoredChecks;
-use stored::{Others, StoredRound, read_member_grounds, reasons_of};
 use supernode::outages::OutageReader;
 use supernode::read_state::ReadState;
 
 use crate::rounds::days::{DailyPresence, expected_rounds};
+use last_failure::{read_last_failure, round_to_search};
+use stored::{Others, StoredRound, read_member_grounds, reasons_of};
+
+pub use stored::StoredChecks;
 
 /// Why there is no explanation.
 #[derive(Debug, thiserror::Error)]
@@ -98,7 +95,7 @@ struct Background {
     facts: u16,
     /// The result of each super's ping in that round.
     pings: Vec<PingResult>,
-    /// Why that round was suspect, as bits of [`kernel::round::cause`].
+    /// Why that round was suspect, as bits of [`kernel::round::cause`](kernel::model::rounds::cause).
     causes: u8,
     recent: Vec<RecentRound>,
     /// The excuse of each round of `recent` in which the member was down and had one.

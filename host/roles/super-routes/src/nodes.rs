@@ -29,10 +29,9 @@ use api::view::{
     Cause, Diagnosis, Evidence, HistoryLinks, MemberChecks, MoveView, NodeDetail, NodeObservation, successor,
 };
 use axum::extract::State;
-use kernel::State as Cluster;
-use kernel::members::admission::{AdmissionError, KeyStatus};
-use kernel::settlement::grounds::Grounds;
-use kernel::{Digest, Move, NodeId};
+use kernel::model::members::{AdmissionError, KeyStatus};
+use kernel::model::standing::Grounds;
+use kernel::{Digest, Move, NodeId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, history_links};

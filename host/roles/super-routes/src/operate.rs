@@ -4,9 +4,8 @@
 use api::problem::{Code, Problem};
 use api::view::{Changed, EffectiveFrom};
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::operator::idempotency::request_digest;
-use kernel::{Command, Digest, NodeId, OperateIf, OperateOnce, Operation, Rejection, Reply, RoundId};
+use kernel::apply::idempotency::request_digest;
+use kernel::{Command, Digest, NodeId, OperateIf, OperateOnce, Operation, Rejection, Reply, RoundId, State as Cluster};
 
 use crate::App;
 use crate::conditions::ChangeAuthor;

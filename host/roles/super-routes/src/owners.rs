@@ -14,10 +14,8 @@ use api::problem::{Code, Problem};
 use api::view::{Ownership, RetirementView};
 use axum::extract::{Request, State};
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::members::Member;
-use kernel::members::owner::OwnerRequest;
-use kernel::{Command, NodeId, Rejection};
+use kernel::model::members::{Member, OwnerRequest};
+use kernel::{Command, NodeId, Rejection, State as Cluster};
 
 use crate::App;
 use crate::nodes::no_member;

@@ -11,7 +11,7 @@ use axum::Json;
 use axum::response::{IntoResponse as _, Response};
 use config::Role;
 use kernel::Digest;
-use kernel::operator::names::NamedOperator;
+use kernel::model::access::NamedOperator;
 use rest::input::ReadLevel;
 use rest::metrics::Series;
 use rest::records::RecordReader;

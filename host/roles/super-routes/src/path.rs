@@ -5,7 +5,7 @@ use std::str::FromStr;
 use api::problem::{Code, Problem};
 use axum::extract::{FromRequestParts, Path};
 use axum::http::request::Parts;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{NodeId, RoundId};
 use rest::access::Caller;
 use rest::idempotency;

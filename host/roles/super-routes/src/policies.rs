@@ -15,10 +15,9 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use api::problem::Problem;
 use api::view::PoliciesView;
 use axum::extract::State;
-use kernel::Digest;
-use kernel::State as Cluster;
-use kernel::policies::interface::Slot;
-use kernel::policies::memory::memories::Memories;
+use kernel::model::policies::Slot;
+use kernel::rules::policies::memory::memories::Memories;
+use kernel::{Digest, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::hint;
 use api::problem::{Code, Problem};
-use kernel::members::Member;
-use kernel::members::list::is_member_name;
-use kernel::members::list::locator::Locator;
+use kernel::model::members::list::is_member_name;
+use kernel::model::members::{Locator, Member};
 use kernel::{Digest, IdPrefix, NodeId, ParseIdError, State, nearest};
 use rest::short_ids::single;
 

@@ -4,7 +4,7 @@ use api::envelope::Envelope;
 use api::payload::PayloadKind;
 use api::problem::{Code, Problem};
 use axum::extract::Request;
-use kernel::signed_requests::{Proof, ProofError};
+use kernel::model::access::{Proof, ProofError};
 use kernel::{ClusterId, Command, Digest, State};
 use rest::idempotency::IdempotencyKey;
 use rest::input::BODY_BYTES;

@@ -11,9 +11,8 @@ use api::problem::Problem;
 use api::sorting::{self, SortValue};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use kernel::NodeId;
-use kernel::State as Cluster;
-use kernel::members::Member;
+use kernel::model::members::Member;
+use kernel::{NodeId, State as Cluster};
 use rest::paging::Cursor;
 use store::{Direction, Page, Seek};
 

@@ -10,8 +10,8 @@ use api::view::{
     Status,
 };
 use axum::response::{IntoResponse as _, Response};
-use kernel::checks::CheckMode;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::CheckMode;
+use kernel::model::policies::Slot;
 use kernel::{Digest, State};
 use rest::capacity::blocking;
 use rest::metrics::Series;

@@ -7,7 +7,7 @@ use std::fmt;
 
 use api::view::{Stoppage, tolerated_failures};
 use kernel::State;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use supernode::alerts::Health;
 
 /// Only the leader knows which batches are stuck. Without its report, a batch counts as stuck after this wait, ms.

@@ -36,33 +36,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::{Alert, ClusterAlerts, HeldMember};
-pub(crate) use attention::{Attention, Leader};
-use clock::TimeHealth;
-pub use condition::Health;
-pub(crate) use decisions::suspect_cause;
-use forgeries::ForgeryStatus;
-use history::HistoryWatch;
-use hold::PayoutHold;
-use idle_supers::IdleSupers;
-use kernel::history_reach::HistoryDemand;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
+use kernel::replay::history_reach::HistoryDemand;
 use kernel::{NodeId, RoundId, RoundRecord, State};
 use local::json_file::JsonFile;
 use net::listen::certificate::ServedCertificate;
 use notify::Sink;
-use outages::{OutageFacts, OutageWatch};
 use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;
 use store::{Seek, Store};
 use tokio_util::sync::CancellationToken;
-use tracker::ALERT_DELAY;
-pub(crate) use tracker::AlertTracker;
-#[cfg(test)]
-pub(crate) use tracker::tests::TestSuper;
-use validators::{RETURNS_WITHIN, ValidatorReadings};
 use wire::bulletin::{Bulletin, MemberFacts};
-pub use wording::Wording;
 
 use crate::audit_reports::AuditReports;
 use crate::checks::Checker;
@@ -75,6 +60,22 @@ use crate::records::hub::Hub;
 use crate::refused_members::{RefusedMembers, SilentFollowers};
 use crate::rounds::link_watch::LinkWatch;
 use crate::rounds::load_watch::LoadWatch;
+use clock::TimeHealth;
+use forgeries::ForgeryStatus;
+use history::HistoryWatch;
+use hold::PayoutHold;
+use idle_supers::IdleSupers;
+use outages::{OutageFacts, OutageWatch};
+use tracker::ALERT_DELAY;
+use validators::{RETURNS_WITHIN, ValidatorReadings};
+
+pub(crate) use attention::{Attention, Leader};
+pub use condition::Health;
+pub(crate) use decisions::suspect_cause;
+pub(crate) use tracker::AlertTracker;
+#[cfg(test)]
+pub(crate) use tracker::tests::TestSuper;
+pub use wording::Wording;
 
 /// Time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! A super's checks of the members' services. The rules are in [`kernel::checks`].
+//! A super's checks of the members' services. The rules are in [`kernel::checks`](kernel::observe::checks).
 //!
 //! A pong shows only that a follower runs. A *check* shows that the member's service works, for example by fetching a
 //! file. The check policy, a WebAssembly *component*, builds the request and grades the reply. It has no network
@@ -26,27 +26,25 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use config::Config;
-use kernel::checks::CheckMode;
-use kernel::checks::filter::Filter;
-use kernel::checks::report::CheckedRound;
-use kernel::checks::result::CheckResult;
-use kernel::checks::target::Targets;
-use kernel::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
-use kernel::policies::interface::Policy;
-use kernel::round::OpenRound;
+use kernel::model::checks::{CheckMode, CheckResult, CheckedRound};
+use kernel::model::policies::Policy;
+use kernel::model::rounds::OpenRound;
+use kernel::observe::checks::filter::Filter;
+use kernel::observe::checks::target::Targets;
+use kernel::observe::checks::walk::{CONCURRENT_CHECKS, CheckPlan, CheckWalk};
 use kernel::{Digest, NodeId, Seat, State};
 use parking_lot::Mutex;
 use store::{Store, StoreError};
 use tokio::sync::Notify;
 use wire::message::{CheckLine, OwnChecks};
 
-pub use engine::{Engine, Job, RunningChecks};
-
 use self::rate_limit::RateLimit;
 use crate::connected_followers::ConnectedFollowers;
 use crate::group::Group;
 use crate::policy_manager::PolicyManager;
 use crate::round_keys::RoundKeys;
+
+pub use engine::{Engine, Job, RunningChecks};
 
 /// Concurrent checks that are allowed even if followers use all connections. They use the node's reserve of open files.
 const MIN_CONCURRENT_CHECKS: usize = 32;

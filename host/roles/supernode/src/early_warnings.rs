@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::name_of;
-use kernel::members::Member;
-use kernel::members::unpaid::UnpaidMembers;
-use kernel::members::warning::Warning;
+use kernel::model::members::{Member, Warning};
 use kernel::replay::outlook::{AnnouncedWarnings, Outlook, Projection};
+use kernel::rules::members::unpaid::UnpaidMembers;
 use kernel::{NodeId, RoundId, State};
 use policy::Purpose;
 use rest::bus::Events;

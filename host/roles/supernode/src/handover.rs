@@ -1,9 +1,9 @@
-//! Transfers the leadership when [the kernel's rule](kernel::supers::handover) says that this leader cannot do its work.
+//! Transfers the leadership when [the kernel's rule](kernel::rules::group::handover) says that this leader cannot do its work.
 
 use std::time::Duration;
 
 use kernel::NodeId;
-use kernel::supers::handover::{Handover, HandoverWatch, Obstacle, OtherVoter, Situation};
+use kernel::rules::group::handover::{Handover, HandoverWatch, Obstacle, OtherVoter, Situation};
 use tokio::time::{Instant, sleep};
 
 use crate::group::Group;

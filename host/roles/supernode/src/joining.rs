@@ -7,9 +7,9 @@ use std::sync::Arc;
 use api::problem::Problem;
 use api::view::StateView;
 use config::{Config, PeerAddress, parse_address};
-use kernel::members::admission::AdmissionError;
-use kernel::supers::permits::{Applicant, TrustedRole};
-use kernel::supers::restore::branches::LogEnd;
+use kernel::model::access::{Applicant, TrustedRole};
+use kernel::model::members::AdmissionError;
+use kernel::restore::branches::LogEnd;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Rejection, State};
 use net::dial::host_port;
 use net::grpc::Peer;
@@ -25,11 +25,10 @@ use wire::convert::state::{write_outage, write_state};
 use wire::convert::write_admission;
 use wire::pb;
 
-use crate::SuperPart;
 use crate::checks::trial::Trials;
 use crate::group::{Group, SuperConnector};
 use crate::records::hub::Hub;
-use crate::{incident, outages};
+use crate::{SuperPart, incident, outages};
 
 /// Any key can ask for a call back, so their number at a time is limited.
 const CALLS_BACK: usize = 32;

@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use kernel::NodeId;
-use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::model::rounds::{OpenRound, SignedPartialReport};
 use tokio::sync::oneshot;
 use wire::message::{FromFollower, Hello, RefusalMessage, Welcome};
 

@@ -7,17 +7,19 @@ mod state;
 
 use api::problem::Code;
 use api::view::cause_names;
-use checks::CheckMetrics;
 use kernel::Standing;
-use kernel::history_reach::Reach;
-use kernel::members::HelloRejection;
-use kernel::policies::interface::{FaultKind, Slot};
+use kernel::model::members::HelloRejection;
+use kernel::model::policies::{FaultKind, Slot};
+use kernel::replay::history_reach::Reach;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::Histogram;
 use rest::metrics::{Label, Series, seconds};
+
+use checks::CheckMetrics;
+
 pub use state::{StateFigures, add_summary};
 
 /// Two labels, `node` and `name`.
@@ -218,7 +220,7 @@ impl SuperMetrics {
         self.refusals.get_or_create(&[("code", code)]).inc();
     }
 
-    /// Counts a settled round. `causes` are bits of [`kernel::round::cause`]; 0 = a trusted round.
+    /// Counts a settled round. `causes` are bits of [`kernel::round::cause`](kernel::model::rounds::cause); 0 = a trusted round.
     pub fn count_round(&self, causes: u8) {
         self.rounds.inc();
         for cause in cause_names(causes) {

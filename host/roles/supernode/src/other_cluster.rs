@@ -69,7 +69,7 @@ impl OtherCluster {
 #[cfg(test)]
 mod tests {
     use kernel::Genesis;
-    use kernel::supers::restore::RestoreHistory;
+    use kernel::model::restore::RestoreHistory;
 
     use super::*;
 

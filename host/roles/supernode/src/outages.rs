@@ -5,8 +5,7 @@ use std::ops::{ControlFlow, RangeBounds as _};
 
 use api::period::Period;
 use api::view::{Diagnosis, Evidence, NodeOutage, OutageView, non_empty};
-use kernel::members::Member;
-use kernel::members::outages::{Outage, OutageRow};
+use kernel::model::members::{Member, Outage, OutageRow};
 use kernel::{LogIndex, MemberNumber, Meta, NodeId, RoundId, State};
 use store::{Direction, OutageKey, Page, Seek, Store, StoreError};
 use wire::message::LATEST_OUTAGES;

@@ -16,7 +16,7 @@
 //! A signing policy runs on the validators, so a quorum of them must be ready too. If the cluster has *approvers*,
 //! enough of those keys must sign the digest of the candidate before the activation.
 //!
-//! This module does the I/O, and [`kernel::policies`] accepts or rejects the commands. Start reading at `staging`,
+//! This module does the I/O, and [`kernel::policies`](kernel::rules::policies) accepts or rejects the commands. Start reading at `staging`,
 //! which drives a change. `compiling` runs on every super, and keeps the policies of the state compiled.
 //!
 //! These steps are the same for all sources: the API, the config file at a start or SIGHUP, and the demo's `swap`. If a
@@ -38,12 +38,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use api::problem::{Code, Problem};
-use kernel::policies::interface::{LimitSettings, Slot};
-use kernel::policies::upload::is_large;
+use kernel::model::policies::{LimitSettings, Slot};
+use kernel::rules::policies::upload::is_large;
 use kernel::{AuthMethod, Command, Digest, NodeId, Operate, Operation, Ready, Rejection, Reply, Seat, State};
 use parking_lot::Mutex;
 use policy::{Engine, Environment, Findings, Loader, PreparedPolicy, Purpose};
-pub(crate) use staging::sample_request;
 use store::{Store, StoreError};
 use tokio::task::JoinError;
 
@@ -52,6 +51,7 @@ use crate::group::{Group, GroupError};
 pub use config_file::ReloadResult;
 pub use credentials::CREDENTIAL_CHECK;
 pub use file_alerts::FileAlerts;
+pub(crate) use staging::sample_request;
 pub use staging::{ProposalResult, Scheduled, Staged};
 pub(crate) use verdict::CheckTrial;
 pub use verdict::{Assessment, Candidate};

@@ -11,8 +11,7 @@ use api::action::Hint;
 use api::hint;
 use api::view::{self, RefusalView, RefusedNode};
 use kernel::base::limits::{FULL_RETRY_ROUNDS, REFUSED_WAIT_MS};
-use kernel::members::admission::AdmissionError;
-use kernel::members::{HelloRejection, Member};
+use kernel::model::members::{AdmissionError, HelloRejection, Member};
 use kernel::{NodeId, RoundId, Standing, State, is_name};
 use parking_lot::RwLock;
 use wire::bulletin::Refusal;
@@ -280,8 +279,8 @@ impl RefusedMembers {
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::QueueState;
-    use kernel::round::Presence;
+    use kernel::model::members::QueueState;
+    use kernel::model::rounds::Presence;
     use kernel::{Command, LogIndex, Settings, testing};
 
     use super::*;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use api::view::RestoreView;
 use config::{Config, Role, Storage};
-use kernel::records::validators::Validator;
-use kernel::supers::backup::inventory::DueRecords;
-use kernel::supers::restore::contents::Contents;
+use kernel::model::records::Validator;
+use kernel::restore::backup::inventory::DueRecords;
+use kernel::restore::contents::Contents;
 use kernel::{ClusterId, NodeId, RoundId, Super};
 use local::data_dir;
 use local::files::{LOG_FILE, STATE_FILE};
@@ -18,6 +18,9 @@ use net::keys::NodeKey;
 use store::{Backup, BackupProgress, StoppedSuper};
 
 use crate::addresses::SuperAddresses;
+use other_supers::{GroupState, Survey};
+use previous::{known_supers, own_backup};
+use steps::Restoration;
 
 mod draft;
 mod error;
@@ -29,11 +32,8 @@ mod steps;
 
 pub use error::RestoreError;
 pub(crate) use old_folders::unmark_rejected;
-use other_supers::{GroupState, Survey};
 pub use previous::Previous;
-use previous::{known_supers, own_backup};
 pub use rejoin::{RejoinError, Rejoined, rejoin};
-use steps::Restoration;
 
 /// What the operator has chosen.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,10 +14,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use api::view::ShadowStatus;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::{Policy, Slot};
-use kernel::policies::{PolicyRow, ShadowRun};
+use kernel::model::policies::{Policy, PolicyRow, ShadowRun, Slot};
 use kernel::replay::shadow::{RoundDifference, Shadow, StopReason};
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Command, Digest, LogIndex, RoundId, Settle, State};
 use parking_lot::Mutex;
 use policy::{PreparedPolicy, Purpose};

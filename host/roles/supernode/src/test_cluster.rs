@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use kernel::members::owner::OwnerAction;
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot, presence};
+use kernel::model::access::Proof;
+use kernel::model::members::OwnerAction;
+use kernel::model::policies::interface::presence;
+use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
+use kernel::model::rounds::Presence;
+use kernel::observe::rounds::guard;
 use kernel::replay::outlook::Projection;
-use kernel::round::{Presence, guard};
-use kernel::signed_requests::Proof;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     Command, Entry, FeatureLevel, LogIndex, NodeId, Operation, Outcome, Reply, Settings, Settle, Standing, State,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use config::PeerAddress;
 use kernel::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, STAGE_S};
-use kernel::policies::interface::WasiAnswers;
+use kernel::model::policies::WasiAnswers;
 use local::retry::RetryDelay;
 use net::call::{CallError, answer_within};
 use net::dial::Dialer;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use kernel::ClusterId;
-use kernel::records::copies::Holdings;
+use kernel::rules::records::copies::Holdings;
 use net::cluster_time::system_time_ms;
 use net::directory_cache::earlier_directories;
 use records::stores::RecordStores;

@@ -10,7 +10,7 @@ use api::answer::Answer;
 use api::view::{Alert, AlertCode};
 use futures_util::future::join_all;
 use kernel::NodeId;
-use kernel::records::validators::Validator;
+use kernel::model::records::Validator;
 use tokio::sync::watch;
 
 use crate::connections::ValidatorConnections;

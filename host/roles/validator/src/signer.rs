@@ -27,20 +27,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::view::SigningPolicyView;
-pub use error::{Abstention, AttestError, GatherError, PendingReason, SignatureError};
 use futures_util::future::BoxFuture;
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{LimitSettings, Policy as _, Slot};
-use kernel::records::attempts::LostAttempts;
-use kernel::records::order::{Batch, BatchContents};
-use kernel::records::validators::{Evidence, Validator, Validators};
-use kernel::records::witness::Witness;
+use kernel::model::policies::{LimitSettings, Policy as _, Slot, WasiAnswers};
+use kernel::model::records::{Batch, BatchContents, Evidence, Validator, Validators, Witness};
+use kernel::rules::records::attempts::LostAttempts;
 use kernel::{ClusterId, Digest, LogIndex, NodeId};
 use net::keys::NodeKey;
 use parking_lot::{Mutex, MutexGuard};
-use persist::{PendingWrite, write_all};
 use policy::{Engine, Environment, LoadError, Loader, PreparedPolicy, Purpose};
-use policy_log::LogLimiter;
 use records::feed::SealedFeed;
 use store::Records;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -49,6 +43,10 @@ use tokio_util::sync::CancellationToken;
 use wire::records::{AttestRequest, Attested, SigningSetup};
 
 use crate::metrics::{SignerFigures, SignerMetrics};
+use persist::{PendingWrite, write_all};
+use policy_log::LogLimiter;
+
+pub use error::{Abstention, AttestError, GatherError, PendingReason, SignatureError};
 
 /// Maximum number of batches that wait to be written.
 const WRITE_QUEUE_CAPACITY: usize = 64;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use config::{PeerAddress, Storage};
-use kernel::supers::permits::TrustedRole;
+use kernel::model::access::TrustedRole;
 use kernel::{ClusterId, RoundId};
 use local::disk_space;
 use local::files::NOTIFIED_FILE;

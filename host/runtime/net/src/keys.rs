@@ -7,11 +7,11 @@
 //! There is no passphrase: a process that can read the file as this user can also read this process's memory.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::{fmt, io};
 
 use api::directory::Directory;
 use api::envelope::{Envelope, EnvelopeSignature};
@@ -24,7 +24,7 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use kernel::base::envelope::{DIRECTORY_TYPE, PARTIAL_TYPE, pae};
 use kernel::base::text::decode;
-use kernel::round::SignedPartialReport;
+use kernel::model::rounds::SignedPartialReport;
 use kernel::{NodeId, Signature};
 use local::data_dir::has_node_data;
 use local::files::{io_hint, write_new};

@@ -8,11 +8,11 @@ use api::typed::Typed;
 use api::view::{Cause, CheckView, NodeDetail, NodeView};
 use kernel::Standing;
 use kernel::base::format::format_duration;
-use kernel::checks::result::CheckOutcome;
-use kernel::members::owner::objection::ObjectionStatus;
-use kernel::members::warning::WarningCause;
-use kernel::points::address::PayoutAddress;
-use kernel::round::Presence;
+use kernel::model::checks::CheckOutcome;
+use kernel::model::members::WarningCause;
+use kernel::model::points::PayoutAddress;
+use kernel::model::rounds::Presence;
+use kernel::rules::members::owner::objection::ObjectionStatus;
 use serde::{Deserialize, Serialize};
 
 use crate::{Kind, Notification, Subject};

@@ -11,7 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::view::{NodeState, OutageView};
-use kernel::members::outages::together;
+use kernel::rules::members::outages::together;
 use kernel::{NodeId, RoundId};
 use serde::{Deserialize, Serialize};
 

@@ -3,9 +3,8 @@
 
 use api::pool::url_of;
 use api::view::{Cause, CauseKind, Diagnosis, Evidence, ListMembership, NodeDetail, NodeState, OutageView, name_of};
-use kernel::members::Member;
-use kernel::members::facts::LATELY_MS;
-use kernel::members::outages::OutageCause;
+use kernel::model::members::{Member, OutageCause};
+use kernel::rules::members::facts::LATELY_MS;
 use kernel::{NodeId, Standing, State};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};

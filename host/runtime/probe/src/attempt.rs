@@ -6,19 +6,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::checks::certificate::{CertificateKind, Expiry};
-use kernel::checks::exchange::{Reply, Seed, Transport};
-use kernel::checks::filter::Filter;
-use kernel::checks::hop::{Hop, NotFollowed};
-use kernel::checks::result::{HostReason, Verdict};
-use kernel::checks::secret::Secret;
-use kernel::checks::visit::{ADDRESSES_PER_FAMILY, Attempt, Redirect, deciding_error, select_addresses};
+use kernel::model::checks::{CertificateKind, Expiry, HostReason, NotFollowed, Reply, Seed, Transport, Verdict};
+use kernel::observe::checks::filter::Filter;
+use kernel::observe::checks::hop::Hop;
+use kernel::observe::checks::secret::Secret;
+use kernel::observe::checks::visit::{ADDRESSES_PER_FAMILY, Attempt, Redirect, deciding_error, select_addresses};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use wire::stagger;
 
-use crate::tls::TlsConfig;
-use crate::{Prober, Timing, http1, micros, stream, tls, udp};
+use crate::tls::{self, TlsConfig};
+use crate::{Prober, Timing, http1, micros, stream, udp};
 
 /// How long a silent address is awaited if another one has answered. TCP repeats a lost first packet after a second.
 const SKIP_AFTER: Duration = Duration::from_millis(1_500);

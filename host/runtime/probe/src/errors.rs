@@ -1,9 +1,10 @@
 //! Decides whether this machine or the member's side caused an error of a socket.
 
-use std::io::{self, ErrorKind};
+use std::io;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 
-use kernel::checks::result::{HostReason, Verdict};
+use kernel::model::checks::{HostReason, Verdict};
 use rustix::io::Errno;
 
 use crate::{tls, udp};

@@ -1,6 +1,6 @@
 //! Finds the certificate of a verified path that needs renewal.
 
-use kernel::checks::certificate::{CertificateKind, Expiry};
+use kernel::model::checks::{CertificateKind, Expiry};
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, UnixTime};
 use webpki::{EndEntityCert, KeyUsage};

@@ -1,7 +1,8 @@
 //! One HTTP/1.1 request on a connection of its own.
 
 use std::error::Error as _;
-use std::io::{self, ErrorKind};
+use std::io;
+use std::io::ErrorKind;
 use std::pin::pin;
 
 use bytes::Bytes;
@@ -11,10 +12,8 @@ use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::Builder;
 use hyper_util::rt::TokioIo;
-use kernel::checks::exchange::{Reply, Request, Transport};
-use kernel::checks::hop::Hop;
-use kernel::checks::result::HostReason;
-use kernel::checks::service::Endpoint;
+use kernel::model::checks::{Endpoint, HostReason, Reply, Request, Transport};
+use kernel::observe::checks::hop::Hop;
 
 use crate::Stopwatch;
 use crate::errors::stream_reason;

@@ -24,14 +24,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::{BoxFuture, join_all};
-use kernel::checks::certificate::Expiry;
-use kernel::checks::exchange::{Reply, Request, Seed, Transport};
-use kernel::checks::filter::Filter;
-use kernel::checks::hop::Hop;
-use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::checks::secret::Secret;
-use kernel::checks::service::{Endpoint, Host};
-use kernel::checks::visit::{Conclusion, Redirect, Visit, select_addresses};
+use kernel::model::checks::{
+    CheckOutcome, Conclusion, Endpoint, Expiry, Host, HostReason, Reply, Request, Seed, Transport, Verdict,
+};
+use kernel::observe::checks::filter::Filter;
+use kernel::observe::checks::hop::Hop;
+use kernel::observe::checks::secret::Secret;
+use kernel::observe::checks::visit::{Redirect, Visit, select_addresses};
 use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use rustls_native_certs::CertificateResult;
@@ -40,8 +39,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::attempt::Plan;
 use crate::names::{LOOKUP_TIMEOUT, Names, Resolved};
-pub use crate::resolver::{Found, Resolver};
 use crate::tls::Authorities;
+
+pub use crate::resolver::{Found, Resolver};
 
 /// Fewest and most sockets for the further addresses of all names. Between these, they get a quarter of the descriptors.
 const FURTHER_SOCKETS: (u64, u64) = (8, 4_096);

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::checks::result::HostReason;
-use kernel::checks::visit::is_usable;
+use kernel::model::checks::HostReason;
+use kernel::observe::checks::visit::is_usable;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io, thread};
 
-use kernel::checks::result::HostReason;
+use kernel::model::checks::HostReason;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::process::{Resource, getrlimit};
 use tokio::sync::watch;

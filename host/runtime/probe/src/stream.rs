@@ -1,12 +1,12 @@
 //! TCP connections that read a limited number of bytes, and the exchange of plain bytes on a connection.
 
-use std::io::{self, ErrorKind, IoSlice};
+use std::io;
+use std::io::{ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use kernel::checks::exchange::{Reply, Request};
-use kernel::checks::result::{HostReason, Verdict};
+use kernel::model::checks::{HostReason, Reply, Request, Verdict};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf, Take};
 use tokio::net::{TcpSocket, TcpStream};
 

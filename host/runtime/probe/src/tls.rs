@@ -6,10 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, io};
 
-use kernel::checks::certificate::Expiry;
-use kernel::checks::exchange::Transport;
-use kernel::checks::result::{HostReason, Verdict};
-use kernel::checks::service::Endpoint;
+use kernel::model::checks::{Endpoint, Expiry, HostReason, Transport, Verdict};
 use rustls::client::Resumption;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{ServerName, UnixTime};

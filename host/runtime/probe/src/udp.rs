@@ -3,8 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
-use kernel::checks::exchange::{Reply, Request};
-use kernel::checks::result::{HostReason, Verdict};
+use kernel::model::checks::{HostReason, Reply, Request, Verdict};
 use tokio::time::{Instant, sleep};
 
 use crate::Stopwatch;

@@ -1,10 +1,10 @@
-//! Measures a node's disk for the kernel's [rule of the budget](kernel::records::budget).
+//! Measures a node's disk for the kernel's [rule of the budget](kernel::rules::records::budget).
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use config::RecordsConfig;
-use kernel::records::budget::{Budget, DiskUse};
+use kernel::rules::records::budget::{Budget, DiskUse};
 use local::disk_space::Space;
 
 use crate::stores::files;

@@ -1,6 +1,6 @@
 //! The events of stored records.
 
-use kernel::records::certificate::Verdict;
+use kernel::model::records::Verdict;
 use net::cluster_time::system_time_ms;
 use rest::bus::Events;
 use tokio_util::sync::CancellationToken;

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::FutureExt as _;
-use kernel::records::sealed_batch::{Proofs, SealedBatch, SealedRecord};
+use kernel::model::records::{Proofs, SealedBatch, SealedRecord};
 use kernel::{Digest, LogIndex};
 use rest::capacity::blocking;
 use store::{Records, StoreError};

@@ -14,10 +14,7 @@ use api::view::{ImportRefusal, ImportedRecords, RecordRange, RefusedBatch, to_js
 use axum::Json;
 use axum::extract::{Request, State};
 use kernel::LogIndex;
-use kernel::records::past::EarlierSets;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::tenure::ProofScope;
+use kernel::model::records::{EarlierSets, ProofScope, RecordSet, SealedBatch};
 use rest::capacity::blocking;
 use rest::input::body;
 use rest::parameters::envelope_body;

@@ -7,7 +7,7 @@ use api::problem::{Code, Problem};
 use api::view::{Check, RecordsStatus, Status};
 use kernel::ClusterId;
 use kernel::base::format::pluralize;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use local::tasks::{Tasks, infallible};
 use rest::bus::Events;
 use rest::capacity::blocking;

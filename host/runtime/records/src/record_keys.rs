@@ -13,13 +13,11 @@ use std::time::Duration;
 
 use api::action::{ActionKind, Hint};
 use api::directory::Directory;
-use api::header;
-use api::header::NONCE_CHARS;
+use api::header::{self, NONCE_CHARS};
 use api::hint;
 use api::problem::{Code, Problem};
 use kernel::base::format::pluralize;
-use kernel::records::order::OrderResult;
-use kernel::records::record::Record;
+use kernel::model::records::{OrderResult, Record};
 use kernel::{Digest, NodeId, Points, Rejection};
 use parking_lot::Mutex;
 use rest::capacity::blocking;

@@ -1,4 +1,4 @@
-//! Applies the kernel's [rule of retention](kernel::records::retention) to a node's stores, and drops the bodies of
+//! Applies the kernel's [rule of retention](kernel::rules::records::retention) to a node's stores, and drops the bodies of
 //! refused records.
 
 use std::cmp::Reverse;
@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use api::directory::{Directory, VALID_MS};
 use futures_util::future::BoxFuture;
-use kernel::records::budget::WRITE_BYTES;
-use kernel::records::retention::Limits;
+use kernel::rules::records::budget::WRITE_BYTES;
+use kernel::rules::records::retention::Limits;
 use net::cluster_time::system_time_ms;
 use parking_lot::Mutex;
 use store::{Records, StoreError};
@@ -231,8 +231,7 @@ const fn nonzero(number: u64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use api::directory::ValidatorSet;
-    use kernel::records::certificate::Verdict;
-    use kernel::records::sealed_batch::SealedBatch;
+    use kernel::model::records::{SealedBatch, Verdict};
     use kernel::{Genesis, LogIndex};
     use store::{Disk, KEEP_SIGNED_ROOTS, SealResult};
 

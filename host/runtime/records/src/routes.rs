@@ -13,7 +13,7 @@ use axum::http::header::{CONTENT_ENCODING, TRANSFER_ENCODING};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use kernel::base::limits::RECORD_BODY;
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use kernel::{ClusterId, Digest};
 use rest::access::{Caller, reject_cross_site};
 use rest::idempotency::IdempotencyKey;

@@ -17,10 +17,8 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use kernel::LogIndex;
-use kernel::records::absence::Absence;
-use kernel::records::record::Record;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::{Proofs, SealedRecord};
+use kernel::model::records::{Proofs, Record, RecordSet, SealedRecord};
+use kernel::rules::records::absence::Absence;
 use store::{Records, Seek, StoreError};
 use wire::records::{RecordQuery, SearchPage, record_with_shared_proofs};
 
@@ -169,7 +167,7 @@ fn merge_pages(query: &RecordQuery, pages: Vec<SearchPage>) -> SearchPage {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::filter::RecordFilter;
+    use kernel::rules::records::filter::RecordFilter;
     use wire::records::record_with_proof;
 
     use super::*;

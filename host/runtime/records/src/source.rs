@@ -12,7 +12,7 @@ use api::hint;
 use api::problem::{Code, Problem};
 use api::view::RecordView;
 use futures_util::future::BoxFuture;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use kernel::{ClusterId, LogIndex, NodeId};
 use rest::capacity::blocking;
 use rest::records::InIncarnation;
@@ -288,7 +288,7 @@ fn skip_other_authors(
 mod tests {
     use api::directory::ValidatorSet;
     use kernel::Genesis;
-    use kernel::records::record::Record;
+    use kernel::model::records::Record;
     use store::Disk;
 
     use super::*;

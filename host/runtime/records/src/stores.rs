@@ -9,17 +9,17 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kernel::records::copies::Holdings;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
+use kernel::rules::records::copies::Holdings;
 use kernel::{Digest, Genesis};
-pub use open::has_files;
 use parking_lot::Mutex;
 use store::{Disk, KEEP_SIGNED_ROOTS, RecordTotals, Records, SealResult, StoreError};
 use wire::records::{RecordWithProof, record_with_proof};
 
 use crate::budget::disk_use;
 use crate::retention::Retention;
+
+pub use open::has_files;
 
 /// What to do if the file of records is gone. The node serves the records until its next start.
 pub(crate) const FILE_GONE_CURE: &str = "this node may have their last copy, so first run `pingward cluster backup FILE` on \

@@ -1,7 +1,7 @@
 //! A follower or validator accepts users' records and forwards them to a super. See `protocol.md#records`.
 //!
 //! A *record* is a user's data with its author's signature. This is the first step of its path, which
-//! [`kernel::records`] describes. A *forward* is this node's signed list of the records in one message.
+//! [`kernel::records`](kernel::rules::records) describes. A *forward* is this node's signed list of the records in one message.
 //! [`Ingress::submit`] returns once the supers have given the record a sequence number; the validators may still refuse
 //! it.
 //!
@@ -25,8 +25,7 @@ use futures_util::future::BoxFuture;
 use kernel::ClusterId;
 use kernel::base::envelope::FORWARD_TYPE;
 use kernel::base::limits::FORWARD_RECORDS;
-use kernel::records::order::OrderResult;
-use kernel::records::record::{Forward, ForwardPayload, Record};
+use kernel::model::records::{Forward, ForwardPayload, OrderResult, Record};
 use local::batching::{BatchLimits, Batcher};
 use net::call::{CallError, answer_within};
 use net::cluster_time::ClusterTime;

@@ -35,14 +35,10 @@ use std::time::Duration;
 
 use api::directory::{Directory, SetError, Signers, ValidatorSet};
 use api::view::RecordRange;
-pub use ask::AskError;
 use config::PeerAddress;
 use futures_util::future::BoxFuture;
-use kernel::records::certificate::{Certificate, ProofError};
-use kernel::records::copies::Holdings;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::tenure::ProofScope;
+use kernel::model::records::{Certificate, ProofError, ProofScope, RecordSet, SealedBatch};
+use kernel::rules::records::copies::Holdings;
 use kernel::{ClusterId, Genesis};
 use net::dial::Dialer;
 use net::pace::Window;
@@ -54,6 +50,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::feed::SealedFeed;
 use crate::stores::RecordStores;
+
+pub use ask::AskError;
 
 /// Time to wait for a newer directory.
 const DIRECTORY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
-use kernel::records::record::Record;
-use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
-use kernel::records::tree;
+use kernel::model::records::certificate::leaves;
+use kernel::model::records::{Attestation, Certificate, Record, SealedBatch, SealedRecord, Verdict, tree};
 use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId};
 use net::dial::Dialer;
 use net::keys::NodeKey;

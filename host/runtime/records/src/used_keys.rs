@@ -5,12 +5,12 @@
 //! latest keys.
 
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io;
+use std::fs::OpenOptions;
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use kernel::{Digest, NodeId, Signature};
 use local::files;
 use minicbor::{Decode, Encode};

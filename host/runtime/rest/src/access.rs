@@ -24,7 +24,7 @@ use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use config::Role;
 use kernel::base::format::format_duration;
-use kernel::operator::names::{NamedOperator, OperatorRole};
+use kernel::model::access::{NamedOperator, OperatorRole};
 use kernel::{AuthMethod, Author, Digest, NodeId, State};
 use serde::{Deserialize, Serialize};
 
@@ -32,10 +32,11 @@ use crate::App;
 use crate::directory::known_directory;
 use crate::idempotency::IdempotencyKey;
 use crate::input::ReadLevel;
+use token_headers::read_token;
+
 pub use admin_token::{AdminAuth, TokenError, generate_token};
 pub use cross_site::reject_cross_site;
 pub use token_headers::TOKEN_HEADER;
-use token_headers::read_token;
 
 /// The routes that never ask the leader, so that operators can watch and back up a super that has none.
 const LOCAL_ROUTES: [&str; 5] = ["/v1/status", "/v1/events", "/v1/profile", "/metrics", "/v1/cluster/backup/records"];

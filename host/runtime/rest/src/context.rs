@@ -4,17 +4,17 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::access::Addresses;
-use crate::bus::Events;
 use api::directory::Directory;
 use api::problem::{Code, Problem};
 use api::view::{Check, PageView, Status};
 use axum::response::Response;
 use config::Role;
 use futures_util::future::BoxFuture;
-use kernel::operator::names::NamedOperator;
+use kernel::model::access::NamedOperator;
 use kernel::{Digest, NodeId};
 
+use crate::access::Addresses;
+use crate::bus::Events;
 use crate::input::ReadLevel;
 use crate::metrics::{Metrics, Series};
 use crate::records::RecordReader;

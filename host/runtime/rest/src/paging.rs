@@ -9,9 +9,8 @@ use std::ops::Bound;
 
 use api::problem::{Code, Problem};
 use api::view::{HistoryLinks, PageLinks, SinceView};
-use kernel::State as Cluster;
-use kernel::members::NodeTable;
-use kernel::{LogIndex, MemberNumber, NodeId, RoundId};
+use kernel::base::node_table::NodeTable;
+use kernel::{LogIndex, MemberNumber, NodeId, RoundId, State as Cluster};
 use store::{Direction, LineKey, MoveKey, OutageKey, Page, Seek, Since};
 
 /// Maximum number of items per page.

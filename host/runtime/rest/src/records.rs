@@ -14,7 +14,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use kernel::records::filter::RecordFilter;
+use kernel::rules::records::filter::RecordFilter;
 use kernel::{Digest, Genesis, IdPrefix, NodeId};
 use serde::Deserialize;
 use store::Seek;

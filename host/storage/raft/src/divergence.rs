@@ -1,10 +1,10 @@
-//! Applies the rules of [`kernel::machine::divergence`] to this replica: excludes it if a majority has another state,
+//! Applies the rules of [`kernel::machine::divergence`](kernel::rules::group::divergence) to this replica: excludes it if a majority has another state,
 //! and limits what it does as the leader in a dispute.
 
 use std::collections::BTreeSet;
 
-use kernel::machine::divergence::{Comparison, StateCheck};
-use kernel::round::SignedPartialReport;
+use kernel::model::rounds::SignedPartialReport;
+use kernel::rules::group::divergence::{Comparison, StateCheck};
 use kernel::{NodeId, State};
 use parking_lot::{Mutex, MutexGuard};
 use store::Exclusion;

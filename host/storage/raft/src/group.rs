@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::BoxFuture;
-pub use kernel::supers::elections::Timing;
-use kernel::time::clock::Stamp;
+use kernel::rules::time::clock::Stamp;
 use kernel::{ClusterEvent, Command, CreateCluster, LogIndex, NodeId, Rejection, Reply, RoundId, State, Term};
 use openraft::Raft;
 use openraft::async_runtime::WatchReceiver as _;
@@ -20,7 +19,6 @@ use store::{Identity, Replica, SpoolLocation};
 use tokio::sync::{OnceCell, SetOnce, broadcast, watch};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
-pub use wire::GroupError;
 use wire::pb::Route;
 use wire::raft::MembershipChange;
 
@@ -37,6 +35,9 @@ use crate::start::{StartError, UnstartedReplica};
 use crate::time::ClusterClock;
 use crate::types::{StoredMembership, Types};
 use crate::view::StateView;
+
+pub use kernel::rules::group::elections::Timing;
+pub use wire::GroupError;
 
 mod addresses;
 pub(crate) mod checkpoints;

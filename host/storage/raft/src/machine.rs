@@ -16,13 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use kernel::points::statement::StatementStates;
-use kernel::time::clock::StateTime;
+use kernel::rules::points::statement::StatementStates;
+use kernel::rules::time::clock::StateTime;
 use kernel::{ClusterEvent, LogIndex, Rejection, Reply, RoundId, State};
 use openraft::OptionalSend;
 use openraft::storage::{ApplyResponder, RaftStateMachine};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
-pub use snapshots::SnapshotBuilder;
 use store::{Identity, LastApplied, LogPosition, Spool, SpoolLocation, Store};
 use tokio::sync::Notify;
 use tokio_stream::{Stream, StreamExt};
@@ -33,6 +32,8 @@ use crate::keyframes::{self, KeyframeWriter};
 use crate::log::{LogView, error_chain};
 use crate::state_lock::StateLock;
 use crate::types::{RaftEntry, RaftPlace, Snapshot, SnapshotMeta, StoredMembership, Types, place, raft_last_applied};
+
+pub use snapshots::SnapshotBuilder;
 
 /// Maximum number of entries that are applied together, so that no reader waits long.
 const MAX_BATCH: usize = 4_096;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use kernel::{Author, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep_until, timeout};

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kernel::Meta;
 use kernel::base::limits::CLOCK_OFF_MS;
-use kernel::time::AdjustTime;
-use kernel::time::clock::{Clock, OwnClock, Reading, Stamp, StateTime};
+use kernel::model::time::AdjustTime;
+use kernel::rules::time::clock::{Clock, OwnClock, Reading, Stamp, StateTime};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

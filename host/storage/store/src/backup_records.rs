@@ -14,20 +14,22 @@ mod frame;
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::fs::File;
+use std::io::ErrorKind;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use frame::Frames;
-pub use frame::{Frame, write_frames};
 use kernel::Digest;
 use kernel::base::cbor::to_bytes;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::supers::backup::inventory::Outcome;
-use kernel::supers::backup::rotation::Grade;
+use kernel::model::records::{RecordSet, SealedBatch};
+use kernel::restore::backup::inventory::Outcome;
+use kernel::restore::backup::rotation::Grade;
 use minicbor::{Decode, Encode};
+
+use frame::Frames;
+
+pub use frame::{Frame, write_frames};
 
 /// The first bytes of a section.
 pub const SECTION_START: &[u8] = b"pingward records\n";

@@ -3,7 +3,7 @@
 use std::fs::{File, TryLockError};
 use std::path::Path;
 
-use kernel::history_reach::{HistoryDemand, HistoryUsage};
+use kernel::replay::history_reach::{HistoryDemand, HistoryUsage};
 
 use crate::records::OpenFiles;
 use crate::{Disk, FileKind, LogFile, Store, StoreError};

@@ -39,22 +39,23 @@ mod withdrawn;
 
 use std::sync::Arc;
 
-pub(crate) use change::RecordsTransaction;
-#[cfg(test)]
-pub(crate) use index::digest_prefix;
-use kernel::records::attempts::LostAttempts;
+use kernel::rules::records::attempts::LostAttempts;
 use kernel::{Genesis, LogIndex};
-pub use lookup::RecordTotals;
-pub(crate) use open_files::OpenFiles;
 use parking_lot::{Mutex, RwLock};
-pub use pending::{PendingBatch, SignPermission};
-pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
-pub use search::PassedBatch;
-use segments::Segments;
-use view::View;
 
 use crate::error::{StoreError, disk_error};
 use crate::{Disk, Verification};
+use segments::Segments;
+use view::View;
+
+pub(crate) use change::RecordsTransaction;
+#[cfg(test)]
+pub(crate) use index::digest_prefix;
+pub use lookup::RecordTotals;
+pub(crate) use open_files::OpenFiles;
+pub use pending::{PendingBatch, SignPermission};
+pub use seal::{KEEP_SIGNED_ROOTS, SealResult};
+pub use search::PassedBatch;
 
 /// Sizes that tests lower, so that rare steps happen often.
 #[derive(Clone, Copy, Debug)]

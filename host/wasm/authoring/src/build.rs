@@ -15,11 +15,12 @@ use std::{fs, io};
 use kernel::Digest;
 use kernel::base::limits::COMPONENT_BYTES;
 use kernel::base::text::decode;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::contract;
 use serde::de::DeserializeOwned;
 
 use crate::pack::{Label, PackError};
+use python::FixedDraw;
 
 mod c;
 mod inputs;
@@ -28,7 +29,6 @@ mod python;
 mod rust;
 mod typescript;
 
-use python::FixedDraw;
 pub use rust::TARGET;
 
 /// Size of the stack inside a component's memory. Compilers use up to 1 MiB by default. The host clears a component's

@@ -8,8 +8,7 @@
 //! - A batch: the records that a signing policy gets, and the expected verdict on each.
 //! - Replies: what services send to a check, and the expected verdict on each.
 
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot};
+use kernel::model::policies::{Fault, FaultKind, LimitSettings, LogLine, Policy as _, Slot, WasiAnswers};
 use kernel::{Settings, Standing};
 use policy::{
     Engine, Environment, Findings, Purpose, REHEARSAL_TIME, RehearsalFault, SyntheticRehearsal, admit,
@@ -19,6 +18,10 @@ use serde_json::Value as Json;
 use toml::Spanned;
 
 use crate::minimize::FailedCall;
+use file::{CaseKeys, Expect, RecordRow, RoundEntry, Row, Source};
+use invalid::InvalidValue;
+use replies::ReplyRow;
+use rounds::parse_round;
 
 mod call;
 mod file;
@@ -31,10 +34,6 @@ mod simulated_cluster;
 mod write;
 
 pub use file::unhex;
-use file::{CaseKeys, Expect, RecordRow, RoundEntry, Row, Source};
-use invalid::InvalidValue;
-use replies::ReplyRow;
-use rounds::parse_round;
 pub(crate) use write::fields;
 pub use write::{CaseWriter, Expected};
 

@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use kernel::checks::exchange::{self, BATCH_BYTES, Reply, Seed};
-use kernel::policies::calls::Inputs;
-use kernel::policies::interface::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
-use kernel::records::author_facts::AuthorFacts;
-use kernel::records::review::{BatchContext, Review, ReviewedRecord, check_verdicts};
+use kernel::model::checks::exchange::{self, BATCH_BYTES};
+use kernel::model::checks::{Reply, Seed};
+use kernel::model::policies::{Call, Column, Description, Fault, FaultKind, Members, Policy, RoundInput, Slot};
+use kernel::model::records::review::check_verdicts;
+use kernel::model::records::{AuthorFacts, BatchContext, Review, ReviewedRecord};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
+use kernel::rules::rounds::calls::Inputs;
 use kernel::{Digest, NodeId, Settings};
 use policy::PreparedPolicy;
 use policy::samples::{self, NOW_MS};

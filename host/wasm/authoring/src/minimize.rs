@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use kernel::Settings;
 use kernel::base::plain;
-use kernel::policies::calls::Inputs;
-use kernel::policies::interface::{Fault, Policy, Slot};
+use kernel::model::policies::{Fault, Policy, Slot};
+use kernel::rules::rounds::calls::Inputs;
 use policy::round_calls;
 
 use crate::cases::{CaseWriter, Expected, fields};

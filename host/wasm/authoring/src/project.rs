@@ -12,7 +12,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::contract::{AUTHORS_WIT, CHECK_WIT, world};
 use toml::Table;
 

@@ -1,6 +1,6 @@
 //! Writes the lines of policies to a node's log, in one form for all slots.
 
-use kernel::policies::interface::{LogLine, Slot};
+use kernel::model::policies::{LogLine, Slot};
 
 /// Logs a line that a policy wrote.
 pub fn log(slot: Slot, line: &LogLine) {

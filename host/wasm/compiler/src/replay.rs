@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::Arc;
 
-use kernel::policies::interface::Policy;
-use kernel::policies::upload::is_large;
+use kernel::model::policies::Policy;
 use kernel::replay::audit::Policies;
+use kernel::rules::policies::upload::is_large;
 use kernel::{Digest, State};
 use policy::{Engine, Environment, LoadError, LoadStatus, Loader, Purpose};
 

@@ -22,10 +22,10 @@ use std::sync::Arc;
 use kernel::Digest;
 use kernel::base::limits::{COMPONENT_BYTES, CONFIG_BYTES, REASON_BYTES};
 use kernel::base::plain;
-use kernel::checks::result::Verdict;
-use kernel::policies::columns::{EXTRA, is_extra};
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{Description, FaultKind, LimitSettings, PolicyLimits, Slot};
+use kernel::model::checks::Verdict;
+use kernel::model::policies::columns::table::EXTRA;
+use kernel::model::policies::{Description, FaultKind, LimitSettings, PolicyLimits, Slot, WasiAnswers};
+use kernel::rules::policies::columns::is_extra;
 use wasmtime::component::Component;
 use wasmtime::component::types::ComponentItem;
 

@@ -11,18 +11,19 @@
 //! files.
 
 use std::ffi::OsString;
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
-use std::thread::{self, Scope, ScopedJoinHandle};
+use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use kernel::Digest;
 use kernel::base::limits::{COMPILE_S, COMPONENT_BYTES, SMALL_COMPONENT_BYTES};
 use kernel::base::plain;
-use kernel::policies::upload::is_large;
+use kernel::rules::policies::upload::is_large;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::cache::Cache;

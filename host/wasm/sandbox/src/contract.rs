@@ -1,7 +1,7 @@
 //! The names of each slot in the contract. Checks, and signing with facts about authors, have packages of their own,
 //! which import from `policy.wit`.
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// Path of the package of checks, relative to the folder that contains `policy.wit`.
 pub const CHECK_WIT: &str = "check/check.wit";

@@ -1,10 +1,9 @@
 //! Converts between the types of the contract (WIT) and of the kernel; no other module uses both. The conversion copies
 //! no columns: inputs are slices of the kernel's own data, and results move into the kernel's types.
 
-use kernel::checks::exchange::{Reply, Request, Transport};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::interface::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
-use kernel::records::review::{BatchContext, Review, ReviewedRecord};
+use kernel::model::checks::{CheckOutcome, Reply, Request, Transport, Verdict};
+use kernel::model::policies::{Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::model::records::{BatchContext, Review, ReviewedRecord};
 
 /// The worlds of the folder `wit`.
 #[allow(missing_docs, clippy::all, clippy::unwrap_used, unsafe_code, unused_qualifications, reason = "generated code")]

@@ -2,7 +2,7 @@
 
 use kernel::Digest;
 use kernel::base::plain;
-use kernel::policies::interface::{Description, Fault, LimitSettings, Slot};
+use kernel::model::policies::{Description, Fault, LimitSettings, Slot};
 
 use crate::admit::{check_is_component, check_size, decode, empty_call_limits, imports, slots};
 use crate::engine::Engine;

@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use parking_lot::RwLock;
 
 use crate::admit::{Admitted, compile_admitted};

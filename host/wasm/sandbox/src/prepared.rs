@@ -6,13 +6,13 @@
 use std::sync::Arc;
 
 use kernel::base::plain;
-use kernel::checks::exchange::{REQUEST_BYTES, Reply, Request, Seed};
-use kernel::checks::result::Verdict;
-use kernel::policies::interface::{
+use kernel::model::checks::exchange::REQUEST_BYTES;
+use kernel::model::checks::{Reply, Request, Seed, Verdict};
+use kernel::model::policies::{
     Call, Description, Evaluation, Fault, FaultKind, Judgement, LimitSettings, Policy, PolicyLimits, Reward,
     RoundInput, Slot, WasiAnswers,
 };
-use kernel::records::review::Review;
+use kernel::model::records::Review;
 use wasmtime::component::{Component, Linker};
 
 use crate::admit::{exports, imports};

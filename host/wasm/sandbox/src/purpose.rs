@@ -2,7 +2,7 @@
 //!
 //! A caller names its [`Purpose`] and the cluster's [`Environment`]. It cannot get a loaded policy without both.
 
-use kernel::policies::interface::{LimitSettings, WasiAnswers};
+use kernel::model::policies::{LimitSettings, WasiAnswers};
 use kernel::{Answer, Digest, SlotDecision, State};
 
 /// Time limit of a replayed or simulated call, ms. It is long, so that the result does not depend on this machine.

@@ -1,7 +1,7 @@
 //! Inputs of checks without a network, for the self-test, cases and measurements.
 
-use kernel::checks::exchange::{Reply, Request, Seed, Transport};
-use kernel::policies::interface::Policy;
+use kernel::model::checks::{Reply, Request, Seed, Transport};
+use kernel::model::policies::Policy;
 
 /// The time of sample calls: 2026-01-01, in ms since 1970.
 pub const NOW_MS: u64 = 1_767_225_600_000;

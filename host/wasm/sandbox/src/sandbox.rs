@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use kernel::base::plain;
-use kernel::policies::interface::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
+use kernel::model::policies::{Evaluation, Fault, FaultKind, LogLine, PolicyLimits};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
@@ -411,7 +411,7 @@ struct Log {
 #[cfg(test)]
 mod tests {
     use kernel::Settings;
-    use kernel::policies::interface::LimitSettings;
+    use kernel::model::policies::LimitSettings;
 
     use super::*;
 

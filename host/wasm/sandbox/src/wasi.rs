@@ -3,7 +3,7 @@
 //! machine.
 
 use kernel::base::plain;
-use kernel::policies::interface::WasiAnswers;
+use kernel::model::policies::WasiAnswers;
 use wasmtime::component::types::ComponentItem;
 use wasmtime::component::{Component, Linker, ResourceType};
 

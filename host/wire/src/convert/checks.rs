@@ -2,9 +2,8 @@
 
 use std::net::IpAddr;
 
-use kernel::checks::exchange::Transport;
-use kernel::checks::result::CheckOutcome;
-use kernel::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES, Service};
+use kernel::model::checks::service::{NAME_BYTES as DNS_NAME_BYTES, PATH_BYTES};
+use kernel::model::checks::{CheckOutcome, Service, Transport};
 
 use super::{NAME_BYTES, read_port};
 use crate::message::{CheckLine, Malformed, OwnChecks, SUPERS};

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex, RoundId};
 
 use crate::message::{

@@ -1,7 +1,7 @@
 //! Converts a follower's state for people, and its outages.
 
 use kernel::RoundId;
-use kernel::members::outages::{Outage, OutageCause, OutageKind};
+use kernel::model::members::{Outage, OutageCause, OutageKind};
 
 use super::{check_super_text, sanitize_text};
 use crate::message::{LATEST_OUTAGES, Malformed, StateReport};

@@ -1,17 +1,16 @@
 //! Messages round-trip, received values are within their limits or malformed, and the encoding does not change.
 
-use kernel::checks::result::CheckOutcome;
-use kernel::checks::service::Service;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::{CheckOutcome, Service, Transport};
+use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex};
 use proptest::option;
 use proptest::prelude::*;
 use prost::Message as _;
 
 use super::*;
-use crate::message::{CheckLine, OwnChecks};
 use crate::message::{
-    POLICY_NAME_BYTES, POLICY_VERSION_BYTES, Policies, PolicyName, ScheduledKind, ScheduledPolicy, SlotPolicies,
+    CheckLine, OwnChecks, POLICY_NAME_BYTES, POLICY_VERSION_BYTES, Policies, PolicyName, ScheduledKind,
+    ScheduledPolicy, SlotPolicies,
 };
 
 /// A usable key (RFC 8032, first test vector).
@@ -55,7 +54,7 @@ fn a_hello() -> impl Strategy<Value = Hello> {
         port,
         path,
         name,
-        scheme: (port % 2 == 0).then_some(kernel::checks::exchange::Transport::Https),
+        scheme: (port % 2 == 0).then_some(Transport::Https),
     });
 
     (

@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use kernel::base::cbor::Codec as _;
-use kernel::records::order::{Batch, BatchContents};
+use kernel::model::records::{Batch, BatchContents};
 
 use super::{decode, encode};
 use crate::message::Malformed;

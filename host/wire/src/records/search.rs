@@ -1,8 +1,8 @@
 //! A search for records that a node passes to a validator.
 
 use kernel::Genesis;
-use kernel::records::absence::Unsearched;
-use kernel::records::filter::RecordFilter;
+use kernel::rules::records::absence::Unsearched;
+use kernel::rules::records::filter::RecordFilter;
 use minicbor::{Decode, Encode};
 
 use super::{RecordWithProof, decode, encode};

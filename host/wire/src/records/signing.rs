@@ -4,15 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kernel::base::limits::{OPEN_BATCHES, VALIDATORS};
-use kernel::policies::interface::LimitSettings;
-use kernel::policies::interface::WasiAnswers;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::certificate::Certificate;
-use kernel::records::copies::Holdings;
-use kernel::records::order::Batch;
-use kernel::records::seal::Seal;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::validators::{Evidence, Validators};
+use kernel::model::policies::{LimitSettings, WasiAnswers};
+use kernel::model::records::{Batch, Certificate, Evidence, Seal, SealedBatch, Validators};
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::copies::Holdings;
 use kernel::{Digest, FeatureLevel, LogIndex, NodeId};
 
 use super::{

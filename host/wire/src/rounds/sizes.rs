@@ -1,11 +1,11 @@
 //! Tests that the messages of the largest cluster fit their limits.
 
 use kernel::base::limits::{MEMBERS, PONG_ADDRESS_CHARS, REPORT_ADDRESSES, SEATS, SUPER_FOLLOWERS};
-use kernel::checks::report::{CheckColumns, CheckReport, PartialChecks};
-use kernel::checks::result::{CheckOutcome, CheckResult, Verdict};
-use kernel::readings::{self, ReadingColumn, ReadingColumns};
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::{Bits, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport};
+use kernel::model::checks::{CheckColumns, CheckOutcome, CheckReport, CheckResult, PartialChecks, Verdict};
+use kernel::model::members::{ReadingColumn, ReadingColumns, readings};
+use kernel::model::rounds::{
+    Bits, Excuse, ExcuseKind, Indexed, OpenRound, PartialReport, Report, SeatReport, SignedPartialReport,
+};
 use kernel::{
     Answer, BanColumns, Command, Digest, FeatureLevel, LogIndex, NodeId, RewardColumns, RoundId, Seat, Settings,
     Settle, Signature, SlotDecision, Term,

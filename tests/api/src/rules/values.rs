@@ -3,7 +3,8 @@
 use api::text::format_utc;
 use kernel::Command;
 use kernel::base::envelope::STATEMENT_TYPE;
-use kernel::points::statement::{SealStatement, SignedStatement, StatementTree};
+use kernel::model::points::{SealStatement, SignedStatement};
+use kernel::rules::points::statement::StatementTree;
 use serde_json::json;
 
 use super::samples::rig;

@@ -4,26 +4,18 @@ use anyhow::{Context as _, Result, anyhow};
 use kernel::base::envelope::{
     APPROVAL_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE, MAINTENANCE_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
-use kernel::members::labels::table::LabelTable;
-use kernel::members::owner::OwnerAction;
-use kernel::operator::config_file::FileReading;
-use kernel::operator::maintenance::{WindowEnd, WindowRequest};
-use kernel::operator::names::OperatorRole;
-use kernel::operator::page::PageChange;
-use kernel::points::address::PayoutAddress;
-use kernel::points::payout::PayoutRow;
-use kernel::policies::interface::Slot;
-use kernel::records::attempts::RenewAttempt;
-use kernel::records::past::{EarlierSets, PastRecords, RecordFacts};
-use kernel::records::record_set::RecordSet;
-use kernel::records::set_limits::SetId;
-use kernel::records::validators::{PolicyReadiness, ValidatorConnected};
-use kernel::supers::backup::RecordBackup;
-use kernel::supers::permits::{Applicant, TrustedRole};
-use kernel::supers::restore::hold::ValidatorAhead;
-use kernel::supers::restore::recovery::Recovery;
+use kernel::model::access::{Applicant, OperatorRole, TrustedRole};
+use kernel::model::members::{LabelTable, OwnerAction, WindowEnd, WindowRequest};
+use kernel::model::points::{PayoutAddress, PayoutRow};
+use kernel::model::policies::Slot;
+use kernel::model::records::{
+    EarlierSets, PastRecords, PolicyReadiness, RecordFacts, RecordSet, RenewAttempt, SetId, ValidatorConnected,
+};
+use kernel::model::restore::{RecordBackup, Recovery, ValidatorAhead};
+use kernel::model::settings::config_file::FileReading;
+use kernel::model::settings::page::PageChange;
+use kernel::model::time::{AdjustTime, ClockOffsets};
 use kernel::testing::{self, PolicyUpload};
-use kernel::time::{AdjustTime, ClockOffsets};
 use kernel::{
     Command, FeatureLevel, Genesis, Leave, OperateIf, OperateOnce, Operation, Points, ProtocolVersion, Ready,
     ReportOutdated, RoundId, Seat, SettingChange, State, Unready,

@@ -5,22 +5,17 @@ use kernel::base::envelope::{
     APPROVERS_TYPE, ATTESTATION_TYPE, CLAIM_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RECORD_TYPE,
     STATEMENT_TYPE,
 };
-use kernel::checks::report::{CheckColumns, PartialChecks};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::checks::service::Endpoint;
-use kernel::checks::spot::{SpotChecks, SpotResult};
-use kernel::members::admission::Terms;
-use kernel::members::list::key_of;
-use kernel::members::list::rows::{InputRow, prepare};
-use kernel::members::list::sync::SyncPlan;
-use kernel::points::statement::{SealStatement, SignedStatement, Statement};
-use kernel::records::certificate::Attestation;
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::Record;
-use kernel::records::seal::Seal;
-use kernel::records::validators::{Evidence, SignedAttestation, Validator};
-use kernel::round::Presence;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::model::checks::{CheckColumns, CheckOutcome, Endpoint, PartialChecks, SpotChecks, SpotResult, Verdict};
+use kernel::model::members::Terms;
+use kernel::model::points::{SealStatement, SignedStatement, Statement};
+use kernel::model::records::{
+    Attestation, Evidence, Order, Record, Seal, SignedAttestation, SubmittedRecord, Validator,
+};
+use kernel::model::rounds::Presence;
+use kernel::rules::members::list::key_of;
+use kernel::rules::members::list::rows::{InputRow, prepare};
+use kernel::rules::members::list::sync::SyncPlan;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     Command, Compensation, Digest, FeatureLevel, Genesis, Leave, LogIndex, NodeId, Operation, Points, Restore, RoundId,

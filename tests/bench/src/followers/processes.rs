@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use config::PeerAddress;
 use follower::role::{FollowerView, run as run_follower};
 use kernel::Digest;
-use kernel::checks::service::Service;
+use kernel::model::checks::Service;
 use net::keys::NodeKey;
 use rest::bus::Events;
 use test_cluster::followers::follower_settings;

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use kernel::base::random::Random;
-use kernel::policies::calls::DecisionInputs;
-use kernel::readings::ReadingColumns;
-use kernel::round::{Indexed, OpenRound, PartialReport, merge, rtt_code};
+use kernel::model::members::ReadingColumns;
+use kernel::model::rounds::partial::rtt_code;
+use kernel::model::rounds::{Indexed, OpenRound, PartialReport};
+use kernel::observe::rounds::merge;
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Command, FeatureLevel, NodeId, RoundId, Seat, Settings, Super, testing};
 use net::keys::NodeKey;
 use store::Store;

@@ -3,11 +3,9 @@
 use anyhow::{Context as _, Result};
 use kernel::base::envelope::{ATTESTATION_TYPE, FORWARD_TYPE, RECORD_TYPE, TIME_TYPE};
 use kernel::base::random::Random;
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::{Forward, ForwardPayload, Record};
-use kernel::records::seal::Seal;
-use kernel::records::times::{SignedTime, SignedTimes};
-use kernel::records::validators::Validator;
+use kernel::model::records::{
+    Forward, ForwardPayload, Order, Record, Seal, SignedTime, SignedTimes, SubmittedRecord, Validator,
+};
 use kernel::testing::{self, PolicyUpload};
 use kernel::{Command, Operation};
 use net::keys::NodeKey;

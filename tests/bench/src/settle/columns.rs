@@ -2,8 +2,8 @@
 //! host's work: filling the column, its digest, and the copy into the sandbox.
 
 use anyhow::{Context as _, Result};
-use kernel::members::labels::Labels;
-use kernel::members::owner::key::OwnerKey;
+use kernel::model::members::OwnerKey;
+use kernel::model::members::labels::Labels;
 use kernel::{Digest, NodeId};
 
 use crate::cluster::{BenchCluster, DefaultPolicies};

@@ -6,8 +6,7 @@ use api::directory::Directory;
 use api::view::{CertificateView, signature_text};
 use cluster::kit::program;
 use kernel::base::envelope::ATTESTATION_TYPE;
-use kernel::records::certificate::Attestation;
-use kernel::records::record::Record;
+use kernel::model::records::{Attestation, Record};
 
 use super::*;
 

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::process::Command;
 
 use cluster::kit::{WebServer, find_program, program, repository};
-use kernel::members::list::key_of;
+use kernel::rules::members::list::key_of;
 use serde_json::json;
 
 use super::nginx_config;

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use api::view::AlertCode;
 use cluster::kit::{Process, Site, get, program, seal_record, start_followers, start_super, until};
 use cluster::supers::FAKETIME;
-use kernel::records::order::BatchContents;
+use kernel::model::records::BatchContents;
 use kernel::{ClusterId, Digest};
 use store::{Disk, Records};
 

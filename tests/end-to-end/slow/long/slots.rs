@@ -8,7 +8,7 @@ use cluster::kit::{
     Process, Site, WebServer, find_program, get, run, run_ok, seal_record, start_super, stretched, until,
     wait_for_round, wait_for_rounds,
 };
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde_json::{Value, json};
 
 /// The kind of each fault, and words of its message.

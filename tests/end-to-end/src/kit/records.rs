@@ -3,10 +3,8 @@
 use api::view::{RecordView, to_json};
 use kernel::LogIndex;
 use kernel::base::envelope::ATTESTATION_TYPE;
-use kernel::records::certificate::{Attestation, Certificate, Verdict, leaves};
-use kernel::records::record::Record;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::tree;
+use kernel::model::records::certificate::leaves;
+use kernel::model::records::{Attestation, Certificate, Record, SealedBatch, Verdict, tree};
 use net::keys::NodeKey;
 use serde_json::{Value, json};
 use wire::records::record_with_proof;

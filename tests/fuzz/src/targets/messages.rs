@@ -2,11 +2,11 @@
 
 use std::fmt::Debug;
 
-use kernel::checks::service::Service;
-use kernel::policies::interface::WasiAnswers;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::copies::Holdings;
-use kernel::records::record_set::RecordSet;
+use kernel::model::checks::Service;
+use kernel::model::policies::WasiAnswers;
+use kernel::model::records::RecordSet;
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::copies::Holdings;
 use kernel::{Digest, Genesis, LogIndex, ProtocolVersion, RoundId, Term};
 use prost::Message;
 use wire::message::{FromFollower, Hello, Ping, Pong, Role, SuperAddress, ToFollower, Welcome};

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kernel::checks::exchange::{Request, Transport};
-use kernel::checks::service::Endpoint;
+use kernel::model::checks::{Endpoint, Request, Transport};
 use pingward_sdk::check::{Check, Outcome, Reply, Seed};
 use pingward_sdk::testing::Trial;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

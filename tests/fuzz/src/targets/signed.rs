@@ -8,8 +8,8 @@ use kernel::base::envelope::{
     APPROVAL_TYPE, APPROVERS_TYPE, CHANGE_APPROVAL_TYPE, CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_END_TYPE,
     MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE, RETIREMENT_TYPE, TRANSFER_TYPE,
 };
-use kernel::records::record::Record;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::model::records::Record;
 use kernel::{Command, Digest};
 use serde_json::json;
 

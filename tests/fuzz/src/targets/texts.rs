@@ -6,9 +6,10 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use kernel::checks::service::Endpoint;
-use kernel::members::labels::numbers::read_column;
-use kernel::points::address::PayoutAddress;
+use kernel::model::checks::Endpoint;
+use kernel::model::points::PayoutAddress;
+use kernel::observe::checks::secret::Secret;
+use kernel::rules::members::labels::numbers::read_column;
 use kernel::{ClusterId, Digest, NodeId, ProtocolVersion};
 use net::joining::token::JoinToken;
 use wire::setup::TokenContent;
@@ -112,7 +113,7 @@ fn fuzz_json_of_policies() {
 
 #[test]
 fn fuzz_secrets_of_checks() {
-    texts(["a+b/c=\r\n", " user:\"pass\\word\" "], |text| kernel::checks::secret::Secret::parse(text).is_ok());
+    texts(["a+b/c=\r\n", " user:\"pass\\word\" "], |text| Secret::parse(text).is_ok());
 }
 
 #[test]
@@ -137,7 +138,7 @@ fn fuzz_column_of_numbers() {
 
 #[test]
 fn fuzz_readings() {
-    use kernel::readings;
+    use kernel::model::members::readings;
 
     crate::check(["-3.5", "1.2e+3", "8999999999.999999"], |bytes| {
         let Ok(millionths) = readings::parse(&String::from_utf8_lossy(bytes)) else { return false };

@@ -2,7 +2,7 @@
 
 use config::{Component, PolicySource, builtin};
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde_json::json;
 use server::Node;
 use supernode::SuperPart;

@@ -3,17 +3,16 @@
 use std::time::Duration;
 
 use config::Config;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
 use kernel::{Command, Settings, State};
 use net::keys::NodeKey;
+use node::StartOptions;
 use serde_json::Value;
 use server::Node;
 use supernode::SuperPart;
 use supernode::group::{Disks, Group};
 use test_support::stretch::stretched;
 use tokio::time::timeout;
-
-use node::StartOptions;
 
 pub mod cluster;
 pub mod config_file;

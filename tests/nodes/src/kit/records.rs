@@ -6,13 +6,11 @@ use api::directory::SetError;
 use api::header::{Header, random_nonce};
 use config::{Config, Role};
 use kernel::base::envelope::RECORD_TYPE;
-use kernel::records::order::OrderResult;
-use kernel::records::record::Record;
-use kernel::records::tenure::ProofScope;
-use kernel::records::validators::Validator;
+use kernel::model::records::{OrderResult, ProofScope, Record, Validator};
 use kernel::{Digest, Operation};
 use net::cluster_time::system_time_ms;
 use net::keys::NodeKey;
+use node::StartOptions;
 use records::RecordsPart;
 use server::Node;
 use store::Disk;
@@ -25,7 +23,6 @@ use wire::records::{RecordWithProof, record_with_proof};
 use super::cluster::{TestCluster, operate};
 use super::requests::repeat;
 use super::{HANG, end};
-use node::StartOptions;
 
 /// A validator's key, config and disk, which outlive its node.
 pub struct TestValidator {

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 
 use api::header::random_nonce;
 use api::problem::{Code, Problem};
-use kernel::operator::idempotency::request_digest;
+use kernel::apply::idempotency::request_digest;
 use kernel::{Command, Digest, OperateOnce, Operation, Rejection, Reply, testing};
 use net::dial::DialError;
 use net::joining::client::SetupError;

@@ -5,12 +5,10 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 
 use kernel::SettingChange;
-use kernel::checks::exchange::{Request, Seed};
-use kernel::checks::filter::{Filter, Network};
-use kernel::checks::result::{CheckOutcome, HostReason};
-use kernel::checks::service::Service;
-use kernel::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
-use kernel::round::Presence;
+use kernel::model::checks::{CheckOutcome, HostReason, Request, Seed, Service};
+use kernel::model::policies::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Policy, Reward};
+use kernel::model::rounds::Presence;
+use kernel::observe::checks::filter::{Filter, Network};
 use net::joining::client::{SetupClient, SetupError};
 use net::known_peers::KnownPeers;
 use server::Replica as _;

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use follower::FollowerPart;
 use follower::role::OBSERVERS;
 use kernel::base::limits::SEATS;
-use kernel::round::{Presence, merge};
+use kernel::model::rounds::Presence;
+use kernel::observe::rounds::merge;
 
 use super::*;
 use crate::kit::cluster::{POLL, Super};

@@ -3,7 +3,7 @@
 
 use kernel::Operation;
 use kernel::base::random::Random;
-use kernel::operator::config_file::{FileKey, FileValue};
+use kernel::model::settings::config_file::{FileKey, FileValue};
 
 use super::*;
 use crate::kit::config_file::{Trigger, digest, file_alerts, source};

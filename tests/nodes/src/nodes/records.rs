@@ -8,7 +8,7 @@ use api::directory::Directory;
 use follower::FollowerPart;
 use http_body_util::BodyExt as _;
 use kernel::Operation;
-use kernel::records::certificate::Verdict;
+use kernel::model::records::Verdict;
 use serde_json::Value;
 use store::Disk;
 

@@ -2,24 +2,22 @@
 
 use config::Storage;
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::points::address::PayoutAddress;
-use kernel::points::payout::PayoutRow;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::Policy;
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::Record;
-use kernel::records::validators::Validator;
-use kernel::round::{OpenRound, merge};
+use kernel::model::points::{PayoutAddress, PayoutRow};
+use kernel::model::policies::Policy;
+use kernel::model::records::{Order, Record, SubmittedRecord, Validator};
+use kernel::model::rounds::OpenRound;
+use kernel::observe::rounds::merge;
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Answer, Entry, FeatureLevel, LogIndex, Operation, RowWrite, SettingChange};
 use net::dial::Dialer;
 use net::known_peers::KnownPeers;
+use node::audit::{AuditError, AuditResult};
 use store::{Backup, Disk, SpoolLocation, Store};
 use supernode::SuperPart;
 
 use super::*;
 use crate::kit::cluster::operate;
 use crate::kit::records::{submit, wait_until_stored};
-use node::audit::{AuditError, AuditResult};
 
 /// A cluster with a statement in every round, and a follower that has earned points.
 pub(super) async fn start_cluster(supers: usize) -> (TestCluster, Vec<Node>) {

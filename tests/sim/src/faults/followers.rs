@@ -1,6 +1,6 @@
 //! Faults of followers and of their paths.
 
-use kernel::members::owner::maintenance::Window;
+use kernel::model::members::Window;
 
 use super::{Fault, FaultKind};
 use crate::follower::{Goodbye, Health};

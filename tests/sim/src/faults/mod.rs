@@ -9,11 +9,8 @@ mod story;
 
 use std::collections::BTreeSet;
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Operation, SettingChange, State, testing};
-pub use kinds::FaultKind;
-pub(crate) use plan::Plan;
-pub use scripts::Script;
 
 use crate::net::NetworkQuality;
 use crate::raft::Id;
@@ -23,6 +20,10 @@ use crate::services::{RIGHT_CHECK, ServiceFault, WRONG_CHECK};
 use crate::supers::ProcessState;
 use crate::world::{Event, World};
 use crate::{MS, Micros, Scenario, policies};
+
+pub use kinds::FaultKind;
+pub(crate) use plan::Plan;
+pub use scripts::Script;
 
 /// By how much [`FaultKind::LongRounds`] lengthens the rounds.
 const LONG_ROUND_FACTOR: u64 = 60;

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use kernel::Settings;
 use kernel::base::random::Random;
-use kernel::checks::CheckMode;
+use kernel::model::checks::CheckMode;
 
 use super::story::{self, Story};
 use super::{FaultKind, Script, clocks, scripts};

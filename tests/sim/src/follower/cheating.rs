@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::round::walk::Pong;
+use kernel::observe::rounds::walk::Pong;
 use wire::message::FromFollower;
 
 use crate::net::FollowerMessage;

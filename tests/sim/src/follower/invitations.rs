@@ -3,7 +3,7 @@
 
 use config::Role;
 use kernel::base::limits::PERMIT_MS;
-use kernel::members::admission::{AdmissionError, Terms};
+use kernel::model::members::{AdmissionError, Terms};
 use kernel::{Command, Digest, Operation, Outcome, Reply, testing};
 use net::joining::applicant::token_file;
 use net::joining::token::JoinToken;

@@ -4,8 +4,8 @@
 use std::sync::LazyLock;
 
 use kernel::base::envelope::{CLAIM_TYPE, KEY_REPLACEMENT_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE};
-use kernel::members::Member;
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::model::members::Member;
 use kernel::{Claim, Command, NodeId};
 use net::keys::NodeKey;
 use serde_json::{Value, json};

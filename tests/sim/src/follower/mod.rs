@@ -16,22 +16,17 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
 
-use cheating::Cheating;
 use config::{Config, Role};
 use follower::role::{FollowerView, PreparedFollower};
 use kernel::NodeId;
 use kernel::base::random::mix;
-use kernel::checks::service::Service;
-use kernel::members::owner::maintenance::Window;
-use keys::Keys;
-pub(crate) use keys::THIEF;
-use machine::Machine;
+use kernel::model::checks::Service;
+use kernel::model::members::Window;
 use net::dial::Dialer;
 use net::joining::applicant::token_file;
 use net::keys::NodeKey;
 use net::known_peers::KnownPeers;
 use net::network_faults::NetworkFaults;
-use owner::Owner;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use wire::message::{FromFollower, ToFollower};
@@ -42,6 +37,12 @@ use crate::random::Draw as _;
 use crate::supers::CLUSTER;
 use crate::world::{Event, World};
 use crate::{Micros, PlantedBug, S, Scenario, services};
+use cheating::Cheating;
+use keys::Keys;
+use machine::Machine;
+use owner::Owner;
+
+pub(crate) use keys::THIEF;
 
 /// State of a follower's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use config::PeerAddress;
 use kernel::base::envelope::MAINTENANCE_TYPE;
-use kernel::members::HelloRejection;
+use kernel::model::members::HelloRejection;
 use kernel::{Claim, Rejection, Reply};
 use serde_json::json;
 

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::round::facts::{Condition, ConditionCounts, RoundFacts};
+use kernel::model::rounds::{Condition, ConditionCounts, RoundFacts};
 use kernel::{MemberNumber, RoundRecord};
 
 use super::Exchange;

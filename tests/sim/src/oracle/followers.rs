@@ -1,8 +1,7 @@
 //! The promises to owners: a member gets no strike that it does not deserve, and is paid while it answers.
 
-use kernel::members::QueueState;
-use kernel::members::owner::OwnerChange;
-use kernel::round::Presence;
+use kernel::model::members::{OwnerChange, QueueState};
+use kernel::model::rounds::Presence;
 use kernel::{ClusterEvent, Command, NodeId, Outcome, RoundRecord, RowWrite, Standing};
 
 use super::rounds::MemberInRound;

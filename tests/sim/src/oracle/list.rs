@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::members::list::key_of;
-use kernel::members::list::sync::ListChange;
+use kernel::model::members::ListChange;
+use kernel::rules::members::list::key_of;
 use kernel::{Command, LogIndex, MemberNumber, Operation, Outcome, Rejection};
 
 use crate::world::World;

@@ -1,6 +1,6 @@
 //! Liveness: checks that the cluster has recovered after faults stopped.
 
-use kernel::round::Presence;
+use kernel::model::rounds::Presence;
 
 use crate::supers::ProcessState;
 use crate::world::World;

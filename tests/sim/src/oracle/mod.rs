@@ -21,14 +21,15 @@ mod strikes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(crate) use claims::Ledger;
-use kernel::round::OpenRound;
+use kernel::model::rounds::OpenRound;
 use kernel::{NodeId, RoundId, State, Term};
-pub(crate) use pool::Exchange;
 
 use crate::Micros;
 use crate::raft::{Id, Payload};
 use crate::world::World;
+
+pub(crate) use claims::Ledger;
+pub(crate) use pool::Exchange;
 
 /// Maximum number of applied entries in a log: those between two snapshots, those kept before a snapshot, and a margin
 /// for one flush.

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use kernel::members::outages::{OutageKind, OutageRow};
-use kernel::round::facts::Condition;
+use kernel::model::members::{OutageKind, OutageRow};
+use kernel::model::rounds::Condition;
 use kernel::{Feature, LogIndex, MemberNumber, Outcome, RoundId, RowWrite};
 
 use crate::world::World;

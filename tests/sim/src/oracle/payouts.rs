@@ -4,9 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kernel::members::Member;
-use kernel::members::owner::{OwnerAction, OwnerRequest};
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::members::{Member, OwnerAction, OwnerRequest};
+use kernel::model::points::{Payout, PayoutRow};
 use kernel::{Command, Feature, NodeId, Operation, Outcome, Reply, RowWrite};
 
 use crate::payouts::PERIOD_US;

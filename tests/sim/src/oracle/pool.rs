@@ -9,9 +9,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason};
-use kernel::checks::service::Host;
-use kernel::round::{OpenRound, Presence};
+use kernel::model::checks::{CheckOutcome, CheckResult, Host, HostReason};
+use kernel::model::rounds::{OpenRound, Presence};
 use kernel::{Digest, Feature, NodeId, RoundId, RoundRecord, Settle};
 
 use crate::raft::Id;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use kernel::round::{OpenRound, PartialReport, Presence, fact, guard};
+use kernel::model::members::Member;
+use kernel::model::rounds::{OpenRound, PartialReport, Presence, fact};
+use kernel::observe::rounds::guard;
 use kernel::{ClusterEvent, Command, LogIndex, MemberNumber, NodeId, RoundId, RoundRecord, Settle, Standing};
 
 use crate::MS;
@@ -39,7 +41,7 @@ impl World {
             oracle.report_violation(format!("entry {index} was applied and entry {at} was not"));
         }
         let (settled, queue) = (oracle.state.meta.settled, oracle.state.queue.clone());
-        let row = |(node, member): (&NodeId, &kernel::members::Member)| {
+        let row = |(node, member): (&NodeId, &Member)| {
             (
                 member.profile.number,
                 (*node, member.hot.standing, member.hot.strikes, member.hot.serves_ban.then_some(member.hot.until)),

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::round::Presence;
+use kernel::model::rounds::Presence;
 use kernel::{RoundRecord, Standing};
 
 use super::Exchange;

@@ -1,6 +1,6 @@
 //! The built-in ban and reward policies, compiled natively from the crates of their components.
 
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward};
+use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, Reward};
 use pingward_sdk::{export, types};
 
 pub(crate) const BAN_STRIKES: &[u8] = b"ban-strikes";

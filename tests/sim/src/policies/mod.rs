@@ -3,14 +3,15 @@
 
 mod builtin;
 
-use builtin::BuiltinPolicy;
-pub(crate) use builtin::{BAN_STRIKES, REWARD_FLAT};
-use kernel::checks::exchange::Transport;
-use kernel::policies::interface::{Policy, Slot};
+use kernel::model::checks::Transport;
+use kernel::model::policies::{Policy, Slot};
 use kernel::testing::{NativePolicy, PolicyUpload};
 
 use crate::mirrors::{self, CHECK_HTTP};
 use crate::services::REASONS;
+use builtin::BuiltinPolicy;
+
+pub(crate) use builtin::{BAN_STRIKES, REWARD_FLAT};
 
 /// Points for a round.
 pub const POINTS: i64 = 10;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kernel::base::random::Random;
-use kernel::supers::backup::RecordBackup;
+use kernel::model::restore::RecordBackup;
 use kernel::{Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, Restore, Settings, State, Super, testing};
 use net::keys::NodeKey;
 use raft::{Group, Timing};

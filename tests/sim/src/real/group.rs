@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kernel::machine::divergence::Comparison;
-use kernel::round::SignedPartialReport;
+use kernel::model::rounds::SignedPartialReport;
+use kernel::rules::group::divergence::Comparison;
 use kernel::{Command, NodeId, State};
 use raft::Group;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::points::payout::PayoutRow;
+use kernel::model::points::PayoutRow;
 use kernel::{Command, LogIndex, NodeId, State};
 use raft::Group;
 use store::{Store, StoreError};

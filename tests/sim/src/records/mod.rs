@@ -12,18 +12,16 @@ use std::collections::BTreeMap;
 
 use kernel::base::envelope::RECORD_TYPE;
 use kernel::base::random::{Random, mix};
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::Record;
-use kernel::records::validators::Validator;
+use kernel::model::records::{Order, Record, SubmittedRecord, Validator};
 use kernel::testing::{self, PolicyUpload};
 use kernel::{Command, FeatureLevel, LogIndex, NodeId, Operation, Settings, State};
 use net::keys::NodeKey;
-use oracle::SignedRoots;
-use supers::SuperNode;
-use validator::ValidatorNode;
 
 use crate::random::Draw as _;
 use crate::{MS, Micros, Options, RunResult, S};
+use oracle::SignedRoots;
+use supers::SuperNode;
+use validator::ValidatorNode;
 
 const START_MS: u64 = 1_767_225_600_000;
 const STEP_US: Micros = 100 * MS;

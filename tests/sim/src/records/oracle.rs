@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::Digest;
-use kernel::records::order::Batch;
+use kernel::model::records::Batch;
 
 use super::validator::REFUSED;
 use super::{Cluster, PATIENCE_US};

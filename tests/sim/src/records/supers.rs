@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::records::attempts::LostAttempts;
-use kernel::records::collector::{Attached, CollectorStep, Collectors};
-use kernel::records::order::Batch;
-use kernel::records::validators::ValidatorConnected;
+use kernel::model::records::{Batch, ValidatorConnected};
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::{Command, State};
 
 use super::{Cluster, SUPERS};

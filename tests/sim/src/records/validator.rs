@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use kernel::base::envelope::ATTESTATION_TYPE;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::certificate::Attestation;
-use kernel::records::order::{Batch, BatchContents};
-use kernel::records::seal::Seal;
+use kernel::model::records::{Attestation, Batch, BatchContents, Seal};
+use kernel::rules::records::attempts::LostAttempts;
 use kernel::testing;
 use net::keys::NodeKey;
 use store::{Disk, Records, SignPermission};

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use kernel::round::leader::LeaderRounds;
-use kernel::time::clock::StateTime;
+use kernel::observe::rounds::leader::LeaderRounds;
+use kernel::rules::time::clock::StateTime;
 use kernel::{Command, LogIndex, Rejection, Reply, RoundId, testing};
 
 use super::{KEPT_ENTRIES, SNAPSHOT_ENTRIES};

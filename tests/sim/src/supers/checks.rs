@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use kernel::checks::target::Targets;
-use kernel::checks::walk::{CheckPlan, CheckWalk};
-use kernel::round::OpenRound;
-use kernel::round::link::AttemptId;
-use kernel::round::observer::RoundChecks;
+use kernel::model::rounds::OpenRound;
+use kernel::observe::checks::target::Targets;
+use kernel::observe::checks::walk::{CheckPlan, CheckWalk};
+use kernel::observe::rounds::link::AttemptId;
+use kernel::observe::rounds::observer::RoundChecks;
 use kernel::{NodeId, State};
 
 use crate::Micros;

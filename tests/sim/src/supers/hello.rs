@@ -1,9 +1,9 @@
 //! Answers the hello of a follower with the kernel's decisions, and updates the follower after each settlement.
 
 use api::directory::Directory;
-use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad, hello_wait_us};
-use kernel::members::welcome::WelcomeContent;
-use kernel::members::{self, HelloRejection};
+use kernel::model::members::{self, HelloRejection, Intent};
+use kernel::rules::members::reception::{Arrival, HelloAnswer, SuperLoad, hello_wait_us};
+use kernel::rules::rounds::welcome::WelcomeContent;
 use kernel::{NodeId, Rejection, Reply, State};
 use wire::message::{Hello, ToFollower};
 

@@ -17,21 +17,20 @@ mod streams;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use hello::PendingHello;
-use kernel::Super as Holder;
-use kernel::members::welcome::WelcomeContent;
-use kernel::round::leader::LeaderRounds;
-use kernel::round::observer::Observer;
-use kernel::round::{OpenRound, SeatRow, SignedPartialReport};
-use kernel::time::clock::{Clock, Reading, StateTime};
-use kernel::{NodeId, State};
+use kernel::model::rounds::{OpenRound, SeatRow, SignedPartialReport};
+use kernel::observe::rounds::leader::LeaderRounds;
+use kernel::observe::rounds::observer::Observer;
+use kernel::rules::rounds::welcome::WelcomeContent;
+use kernel::rules::time::clock::{Clock, Reading, StateTime};
+use kernel::{NodeId, State, Super as Holder};
 use net::keys::NodeKey;
-use streams::ForwardedRequest;
 
 use crate::net::{PeerMessage, address};
 use crate::raft::{Config, Id, Log, Message, Payload};
 use crate::world::{Event, World};
 use crate::{MS, Micros, real};
+use hello::PendingHello;
+use streams::ForwardedRequest;
 
 /// The name of the cluster.
 pub(crate) const CLUSTER: &str = "sim";

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use kernel::round::observer::Observer;
-use kernel::time::clock::Clock;
+use kernel::observe::rounds::observer::Observer;
+use kernel::rules::time::clock::Clock;
 
 use super::hello::PendingHello;
 use super::{DiskContents, PendingRequest, Process, ProcessState, Replica};

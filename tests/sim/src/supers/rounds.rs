@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
-use kernel::checks::report::{CheckColumns, PartialChecks};
-use kernel::checks::result::{CheckOutcome, CheckResult};
-use kernel::checks::walk::CheckPlan;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::Slot;
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::leader::{LeaderStep, MergeInput};
-use kernel::round::link::Doubts;
-use kernel::round::merge::merge_without;
-use kernel::round::observer::{Action, FinishedWalk, Machine, Observer};
-use kernel::round::{OpenRound, Presence, Report, fact};
+use kernel::model::checks::{CheckColumns, CheckOutcome, CheckResult, PartialChecks};
+use kernel::model::members::QueueState;
+use kernel::model::policies::Slot;
+use kernel::model::rounds::{Excuse, ExcuseKind, OpenRound, Presence, Report, SeatReport, fact};
+use kernel::observe::checks::walk::CheckPlan;
+use kernel::observe::rounds::leader::{LeaderStep, MergeInput};
+use kernel::observe::rounds::link::Doubts;
+use kernel::observe::rounds::merge::merge_without;
+use kernel::observe::rounds::observer::{Action, FinishedWalk, Machine, Observer};
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Command, Ip, NodeId, State};
 use wire::message::{Ping, ToFollower};
 
@@ -278,19 +277,19 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &State) -> Report {
                     *presence = Presence::Unknown.code();
                 }
             }
-            report.guard_result = kernel::round::guard::evaluate(&report, state);
+            report.guard_result = kernel::observe::rounds::guard::evaluate(&report, state);
         }
         PlantedBug::ShortGrace => {
-            let in_grace = |row: &&kernel::round::SeatReport| row.grace_until >= report.round;
+            let in_grace = |row: &&SeatReport| row.grace_until >= report.round;
             let grace = report.seats.iter().filter(in_grace).fold(0_u8, |bits, row| bits | 1 << row.seat.0);
             for (at, (_, member)) in state.queued().enumerate() {
                 let last = if member.hot.last_pinged_by == 0 { u8::MAX } else { member.hot.last_pinged_by };
                 let is_absent = report.facts[at] & fact::ABSENT != 0;
-                if is_absent && member.hot.queue_state == kernel::members::QueueState::Queued && grace & last == 0 {
+                if is_absent && member.hot.queue_state == QueueState::Queued && grace & last == 0 {
                     report.presence[at] = Presence::Down.code();
                 }
             }
-            report.guard_result = kernel::round::guard::evaluate(&report, state);
+            report.guard_result = kernel::observe::rounds::guard::evaluate(&report, state);
         }
         PlantedBug::EndlessExcuse | PlantedBug::ExcusedAsUp => {
             for at in 0..report.facts.len() {
@@ -304,7 +303,7 @@ fn apply_bug(bug: PlantedBug, mut report: Report, state: &State) -> Report {
                     report.presence[at] = Presence::Up.code();
                 }
             }
-            report.guard_result = kernel::round::guard::evaluate(&report, state);
+            report.guard_result = kernel::observe::rounds::guard::evaluate(&report, state);
         }
         PlantedBug::Nothing
         | PlantedBug::NoQuorum

@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use kernel::base::random::mix;
-use kernel::members::goodbye::GoodbyeAnswer;
+use kernel::rules::members::goodbye::GoodbyeAnswer;
 use kernel::{Claim, Command, Join, Leave, NodeId, Rejection, Reply};
 use net::keys::NodeKey;
 use wire::message::{FromFollower, ToFollower};

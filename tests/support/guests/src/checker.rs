@@ -1,6 +1,6 @@
 //! A small check in WebAssembly text, in which a test replaces parts to make it misbehave.
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::{Admitted, Findings, admit};
 use wit_component::StringEncoding;
 use wit_parser::Resolve;

@@ -12,7 +12,8 @@ pub mod random_rounds;
 
 use std::sync::OnceLock;
 
-use kernel::policies::interface::{Call, Fault, Judgement, LimitSettings, Policy, Slot, sample};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Call, Fault, Judgement, LimitSettings, Policy, Slot};
 use policy::{Admitted, Engine, Findings, admit};
 use wit_component::{ComponentEncoder, StringEncoding};
 use wit_parser::Resolve;

@@ -1,7 +1,7 @@
 //! Runs a check's component and its native build on the same random seeds and replies, and compares their results.
 
-use kernel::checks::exchange::{self, Reply, Seed};
-use kernel::policies::interface::Slot;
+use kernel::model::checks::{Reply, Seed, exchange};
+use kernel::model::policies::Slot;
 use pingward_sdk::check::Check;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};

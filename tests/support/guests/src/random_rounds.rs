@@ -1,9 +1,8 @@
 //! Runs a component and a native policy over the same random rounds, and compares their results.
 
 use kernel::Digest;
-use kernel::policies::interface::{
-    Call, Column, Description, LimitSettings, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
-};
+use kernel::model::policies::interface::{check_judgement, check_reward};
+use kernel::model::policies::{Call, Column, Description, LimitSettings, Members, Policy, RoundInput, Slot};
 use pingward_sdk::{BanPolicy, RewardPolicy};
 use policy::{Admitted, admit};
 use proptest::prelude::*;

@@ -2,10 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 #![forbid(unsafe_code)]
 
-use kernel::checks::exchange::{Reply, Request, Seed};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::interface::{Call, Judgement, Members, Reward, RoundInput, Tariff};
-use kernel::records::review::{BatchContext, Review, ReviewedRecord};
+use kernel::model::checks::{CheckOutcome, Reply, Request, Seed, Verdict};
+use kernel::model::policies::{Call, Judgement, Members, Reward, RoundInput, Tariff};
+use kernel::model::records::{BatchContext, Review, ReviewedRecord};
 use pingward_sdk::check::{Check, export as check};
 use pingward_sdk::{BanPolicy, RewardPolicy, SigningPolicy, export, types};
 

@@ -1,9 +1,8 @@
 //! Turns a row of the change log into a sentence.
 
 use kernel::base::format::pluralize;
-use kernel::policies::NEUTRAL;
-use kernel::policies::change::PolicyChangeKind;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::{PolicyChangeKind, Slot};
+use kernel::rules::policies::NEUTRAL;
 use kernel::{ChangeLogEntry, ChangeSubject, PolicyStep};
 
 /// A change in words. The text still has complete keys and digests.

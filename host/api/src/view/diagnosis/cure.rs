@@ -3,10 +3,9 @@
 use config::builtin;
 use kernel::base::format::format_duration;
 use kernel::base::limits::REFUSED_WAIT_MS;
-use kernel::checks::secret::PLACEHOLDER;
-use kernel::members::Member;
-use kernel::round::blame::ExcuseKind;
-use kernel::round::facts::{Condition, RoundFacts};
+use kernel::model::members::Member;
+use kernel::model::rounds::{Condition, ExcuseKind, RoundFacts};
+use kernel::observe::checks::secret::PLACEHOLDER;
 use kernel::{NodeId, State};
 
 use super::Subject;

@@ -1,7 +1,7 @@
 //! Finds what keeps a member from serving.
 
-use kernel::members::{Member, QueueState};
-use kernel::round::facts::{Observation, RoundFacts};
+use kernel::model::members::{Member, QueueState};
+use kernel::model::rounds::{Observation, RoundFacts};
 use kernel::{Standing, State};
 
 use super::Subject;

@@ -1,10 +1,8 @@
 //! Says why a member has its state, and since when.
 
 use kernel::Standing;
-use kernel::members::QueueState;
-use kernel::members::admission::KeyStatus;
-use kernel::members::outages::OutageCause;
-use kernel::round::facts::Observation;
+use kernel::model::members::{KeyStatus, OutageCause, QueueState};
+use kernel::model::rounds::Observation;
 
 use super::Subject;
 use crate::text::after_standing;

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use kernel::points::payout::{Payout, PayoutRow, last_paid};
+use kernel::model::points::{Payout, PayoutRow};
+use kernel::rules::points::payout::last_paid;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -2,8 +2,7 @@
 
 use kernel::base::format::{format_utc, pluralize};
 use kernel::base::plain::shortened;
-use kernel::policies::PolicyFailure;
-use kernel::policies::interface::{FaultKind, Slot};
+use kernel::model::policies::{FaultKind, PolicyFailure, Slot};
 use kernel::{Digest, Feature, RoundRecord, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

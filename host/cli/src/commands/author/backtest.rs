@@ -19,7 +19,6 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-use candidates::{Candidate, Library};
 use clap::Args;
 use commands::client::printable;
 use commands::failure::Failure;
@@ -28,20 +27,22 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::duration::duration_ms;
 use commands::options::values::assignment;
 use commands::text::{note, pluralize};
-use document::Document;
-pub use dry_run::{DryRun, dry_run};
-use history::History;
-pub use history::{fetch, no_rounds};
 use kernel::Command;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::replay::backtest::{Run, Score, Step};
 use kernel::replay::simulation::Rules;
-pub use period::PeriodOptions;
-use report::{Report, Source};
 use serde_json::Value;
 
 use crate::commands::author::overrides::apply_settings;
 use crate::trace::{self, TraceOptions};
+use candidates::{Candidate, Library};
+use document::Document;
+use history::History;
+use report::{Report, Source};
+
+pub use dry_run::{DryRun, dry_run};
+pub use history::{fetch, no_rounds};
+pub use period::PeriodOptions;
 
 /// The name of the baseline that consists of the cluster's real decisions.
 const ACTIVE: &str = "active";

@@ -10,7 +10,7 @@ use commands::options::values::slot;
 use commands::text::{Columns, note, pluralize};
 use config::builtin;
 use kernel::Settings;
-use kernel::policies::interface::{Fault, Slot};
+use kernel::model::policies::{Fault, Slot};
 use serde_json::json;
 
 use super::fault::explain_fault;

@@ -6,7 +6,7 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{Columns, NONE, pairs, sentence};
 use config::builtin::{self, Builtin};
-use kernel::policies::interface::Description;
+use kernel::model::policies::Description;
 use kernel::{Digest, Settings};
 use serde_json::{Value, json};
 

@@ -13,11 +13,10 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::options::values::{require_round_slot, slot};
 use commands::text::{note, pluralize, print};
-use kernel::policies::calls::Inputs;
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{
-    Column, Description, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff,
+use kernel::model::policies::{
+    Column, Description, Fault, FaultKind, Judgement, Members, Reward, RoundInput, Slot, Tariff, WasiAnswers,
 };
+use kernel::rules::rounds::calls::Inputs;
 use kernel::{Digest, Settings};
 use serde_json::json;
 
@@ -271,7 +270,7 @@ impl CapturedCase {
     fn minimize(&mut self, engine: &policy::Engine, bytes: &[u8]) -> Result<(), Failure> {
         let Some(fault) = &self.view.fault else { return Ok(()) };
         let Some(kind) = fault.kind.known() else { return Ok(()) };
-        let fault = kernel::policies::interface::Fault::new(kind, &fault.message);
+        let fault = Fault::new(kind, &fault.message);
 
         let inputs = self.inputs.clone();
         let names = self.names.clone();

@@ -1,8 +1,8 @@
 //! `policy check`: checks whether nodes would accept a component.
 
-use api::view::{Rehearsed, to_json};
 use std::path::{Path, PathBuf};
 
+use api::view::{Rehearsed, to_json};
 use authoring::FailedCall;
 use clap::Args;
 use commands::failure::Failure;
@@ -11,9 +11,9 @@ use commands::options::values::slot;
 use commands::text::{note, pairs};
 use config::{Component, PolicySource};
 use kernel::Settings;
-use kernel::checks::exchange::{self, Request, Seed};
-use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::{Request, Seed, exchange};
+use kernel::model::policies::Slot;
+use kernel::observe::checks::secret::PLACEHOLDER;
 use net::cluster_time::system_time_ms;
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 

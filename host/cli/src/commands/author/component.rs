@@ -11,8 +11,8 @@ use config::json::{self, ConfigInput, JsonError};
 use config::{builtin, input};
 use kernel::Settings;
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::policies::interface::Slot;
-use kernel::policies::upload::is_large;
+use kernel::model::policies::Slot;
+use kernel::rules::policies::upload::is_large;
 
 use super::build::build_trial;
 

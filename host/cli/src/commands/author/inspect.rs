@@ -7,8 +7,8 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::text::{NONE, pairs, pluralize};
 use kernel::Settings;
-use kernel::checks::exchange::Transport;
-use kernel::policies::interface::{Description, Slot};
+use kernel::model::checks::Transport;
+use kernel::model::policies::{Description, Slot};
 use serde_json::Value;
 
 use crate::commands::author::component::{create_engine, read_component, read_config, rejected};

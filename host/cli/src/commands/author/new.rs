@@ -7,7 +7,7 @@ use commands::failure::Failure;
 use commands::options::output::OutputOptions;
 use commands::options::values::slot;
 use commands::text::{note, pairs};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// Create a policy project that builds and passes its own test cases
 ///

@@ -11,7 +11,7 @@ use commands::options::output::{Format, OutputOptions};
 use commands::options::values::slot;
 use commands::text::{note, pluralize, print};
 use kernel::Settings;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::Engine;
 use serde_json::json;
 

@@ -4,12 +4,10 @@ use api::view::CheckView;
 use commands::text::{pairs, pluralize};
 use kernel::Seat;
 use kernel::base::format::hex;
-use kernel::checks::exchange::{Reply, Seed};
-use kernel::checks::filter::DEFAULT_PORTS;
-use kernel::checks::hop::{Hop, NotFollowed};
-use kernel::checks::result::{CheckOutcome, CheckResult, HostReason, Verdict};
-use kernel::checks::service::Host;
-use kernel::policies::interface::Description;
+use kernel::model::checks::{CheckOutcome, CheckResult, Host, HostReason, NotFollowed, Reply, Seed, Verdict};
+use kernel::model::policies::Description;
+use kernel::observe::checks::filter::DEFAULT_PORTS;
+use kernel::observe::checks::hop::Hop;
 use net::cluster_time::system_time_ms;
 use probe::Exchange;
 use serde_json::{Value, json};
@@ -201,7 +199,7 @@ fn body_text(body: &[u8], truncated: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use kernel::checks::exchange::Request;
+    use kernel::model::checks::Request;
 
     use super::*;
 

@@ -1,8 +1,7 @@
 //! The URL that names a service.
 
 use commands::failure::Failure;
-use kernel::checks::exchange::Transport;
-use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::model::checks::{Endpoint, ServiceError, Transport};
 
 use crate::list_file::ascii_host_hint;
 

@@ -12,7 +12,7 @@ use commands::options::confirm::ConfirmOptions;
 use commands::options::connection::ConnectionOptions;
 use commands::signed::{SignOptions, change_request_text};
 use commands::text::field;
-use kernel::policies::approval::rows_line;
+use kernel::rules::approvals::words::rows_line;
 
 use super::payout::{preview_digest, preview_text};
 

@@ -17,16 +17,16 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve::Lookup;
 use commands::options::values::reason;
 use commands::text::{Columns, NONE, field, pluralize, short};
-use file::Line;
 use http::Method;
 use kernel::base::limits::APPROVAL_RECEIVERS;
-use kernel::points::compensate::content_key;
+use kernel::rules::points::compensate::content_key;
 use kernel::{Compensation, Points, RoundId};
 use serde_json::{Value, json};
 
 use self::deductions::Refund;
 use super::start::{Start, start};
 use crate::list_file::names;
+use file::Line;
 
 const ROUTE: &str = "/v1/compensations";
 const PAID_BEFORE: &str = "paid before";

@@ -18,7 +18,8 @@ use commands::text::{
 };
 use http::Method;
 use kernel::base::text::trim_copied;
-use kernel::operator::names::{OperatorRole, Validity};
+use kernel::model::access::OperatorRole;
+use kernel::rules::access::operators::Validity;
 use kernel::{Digest, is_name};
 use rest::access::generate_token;
 use serde_json::{Value, json};

@@ -10,13 +10,12 @@ mod sheet;
 use api::problem::Problem;
 use api::view::{PayoutRowView, PayoutRows, PayoutTerms, PayoutView, PayoutWarning, Payouts};
 use clap::{Args, Subcommand};
-use commands::client::pages;
-use commands::client::{is_outcome_unknown, query_parameters};
+use commands::client::{is_outcome_unknown, pages, query_parameters};
 use commands::failure::Failure;
 use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, name_or_key, pairs, pluralize, sentence, time};
-use kernel::points::payout::check_name;
+use kernel::rules::points::payout::check_name;
 
 pub(super) use close::preview_text;
 pub(super) use rows::preview_digest;

@@ -29,7 +29,7 @@ use commands::options::values::{reason, slot};
 use commands::text::{Columns, NONE, capture_hint, field, pluralize, short, time};
 use http::Method;
 use kernel::RoundId;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde::de::IgnoredAny;
 use serde_json::json;
 

@@ -12,7 +12,7 @@ use commands::options::output::OutputOptions;
 use commands::options::resolve;
 use commands::text::{Columns, field, name_or_key, pluralize, short, time};
 use kernel::base::limits::SELECTED_NODES;
-use kernel::members::labels::LabelFilter;
+use kernel::model::members::LabelFilter;
 
 /// Number of nodes that a preview names.
 const PREVIEWED_NODES: usize = 10;

@@ -20,7 +20,7 @@ use http::Method;
 use kernel::Digest;
 use kernel::base::limits::INVITATION_USES;
 use kernel::base::text::trim_copied;
-use kernel::supers::permits::TrustedRole;
+use kernel::model::access::TrustedRole;
 use net::joining::token::{JoinToken, new_secret};
 use serde::de::IgnoredAny;
 use serde_json::json;

@@ -5,8 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use api::pool::{Order, Server, URL, check_transport, mirror_list, sends_name, title};
 use api::view::{AddressFamily, PoolEntryView, PoolView};
-use kernel::checks::exchange::Transport;
-use kernel::checks::service::Host;
+use kernel::model::checks::{Host, Transport};
 
 use super::layout::{FileFormat, Layout};
 use super::names::Answers;

@@ -1,7 +1,7 @@
 //! Writes a backend of HAProxy, in which each server can have its own scheme, name and weight.
 
 use api::pool::Server;
-use kernel::checks::exchange::Transport;
+use kernel::model::checks::Transport;
 
 use super::format::Target;
 use super::layout::Layout;

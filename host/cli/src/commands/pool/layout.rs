@@ -6,7 +6,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use commands::options::values::service_path;
 use kernel::base::plain::changes_layout;
-use kernel::checks::exchange::Transport;
+use kernel::model::checks::Transport;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum FileFormat {

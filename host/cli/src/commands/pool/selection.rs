@@ -5,7 +5,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::client::query_parameters;
 use commands::options::values::name;
-use kernel::members::labels::LabelFilter;
+use kernel::model::members::LabelFilter;
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct Selection {

@@ -11,7 +11,7 @@ use api::typed::Typed;
 use api::view::{OldPoolView, OldReason, PoolEntryView};
 use config::CommandLine;
 use kernel::NodeId;
-use kernel::checks::result::HostReason;
+use kernel::model::checks::HostReason;
 use probe::Resolver;
 
 use super::format::Omission;

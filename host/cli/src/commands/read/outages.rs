@@ -2,8 +2,6 @@
 
 use api::view::{NodeOutage, OutageList};
 use clap::Args;
-use kernel::members::labels::LabelFilter;
-
 use commands::client::pages::List;
 use commands::client::query_parameters;
 use commands::failure::Failure;
@@ -11,6 +9,7 @@ use commands::options::pages::{Listing, PageOptions};
 use commands::options::source::ReadOptions;
 use commands::options::values::time_text;
 use commands::text::{Columns, duration_text, name_or_key, time};
+use kernel::model::members::LabelFilter;
 
 /// Show when nodes did not serve in the last 90 days, and why
 ///

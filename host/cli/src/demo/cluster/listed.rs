@@ -1,8 +1,8 @@
 //! The demo's listed members: mirrors that run no follower.
 
 use api::problem::Problem;
-use kernel::members::list::key_of;
-use kernel::members::list::rows::{InputRow, prepare};
+use kernel::rules::members::list::key_of;
+use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::{AuthMethod, Command, NodeId, Operate, Operation};
 
 use super::{Cluster, LOOPBACK};

@@ -4,7 +4,7 @@
 
 use api::payload::{All, ClaimAmount, ClaimPayload, OwnerPayload, Payload, PayoutAddressPayload};
 use commands::signed::{Request, Signer};
-use kernel::points::payout::PayoutRequest;
+use kernel::model::points::PayoutRequest;
 use kernel::{Amount, AuthMethod, Command, NodeId, Operate};
 use net::keys::NodeKey;
 

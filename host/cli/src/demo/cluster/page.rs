@@ -2,7 +2,7 @@
 
 use api::view::PageView;
 use kernel::Operation;
-use kernel::operator::page::PageChange;
+use kernel::model::settings::page::PageChange;
 
 use super::Cluster;
 use super::listed::LABEL;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use config::{Component, PolicySource, builtin, json};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use supernode::policy_manager::ProposalResult;
 
 use crate::demo::Options;

@@ -1,7 +1,8 @@
 //! The readings that the demo's followers report.
 
 use config::Role;
-use kernel::readings::{self, MISSING, ReadingNames};
+use kernel::model::members::ReadingNames;
+use kernel::model::members::readings::{self, MISSING};
 use kernel::{Operation, SettingChange, Settings, State};
 
 use super::Cluster;

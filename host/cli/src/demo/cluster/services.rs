@@ -5,9 +5,8 @@
 
 use std::sync::Arc;
 
-use kernel::checks::CheckMode;
-use kernel::checks::service::{Endpoint, Host, Service};
-use kernel::members::Member;
+use kernel::model::checks::{CheckMode, Endpoint, Host, Service};
+use kernel::model::members::Member;
 use kernel::{AuthMethod, Command, NodeId, Operate, Operation, Standing, State};
 
 use super::Cluster;

@@ -2,8 +2,8 @@
 
 use api::view::NodeState;
 use api::view::explanation::Explanation;
-use kernel::members::Member;
-use kernel::policies::interface::Slot;
+use kernel::model::members::Member;
+use kernel::model::policies::Slot;
 use kernel::{Digest, NodeId, State};
 use supernode::SuperPart;
 

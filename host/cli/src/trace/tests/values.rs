@@ -1,6 +1,6 @@
 //! Traces with the columns `data` and `reading.NAME`.
 
-use kernel::readings::{self, MISSING};
+use kernel::model::members::readings::{self, MISSING};
 use kernel::replay::backtest::ReportedValue;
 
 use super::*;

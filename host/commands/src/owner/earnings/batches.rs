@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::text::by_name;
 use api::view::{Earnings, EarningsPeriod, Payment};
 use kernel::base::text::trim_copied;
-use kernel::points::amounts::Decimals;
+use kernel::model::points::Decimals;
 
 use crate::client::{ApiClient, key_batches};
 use crate::failure::Failure;

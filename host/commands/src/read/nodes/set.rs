@@ -11,17 +11,19 @@ use clap::{ArgGroup, Args};
 use http::Method;
 use kernel::NodeId;
 use kernel::base::plain;
-use kernel::checks::service::{Endpoint, ServiceError};
-use kernel::members::labels::{LabelFilter, Labels};
+use kernel::model::checks::{Endpoint, ServiceError};
+use kernel::model::members::LabelFilter;
+use kernel::model::members::labels::Labels;
 use serde::de::IgnoredAny;
 
-pub use self::file::LabelFile;
 use self::table::TableOptions;
 use crate::failure::Failure;
 use crate::options::connection::ConnectionOptions;
 use crate::options::publicity::PublicityOptions;
 use crate::options::resolve;
 use crate::options::values::{reason, server_name};
+
+pub use self::file::LabelFile;
 
 /// Set a node's class or labels, or approve the endpoint of its service
 ///

@@ -1,4 +1,4 @@
-use kernel::records::certificate::Verdict;
+use kernel::model::records::Verdict;
 use kernel::{Genesis, LogIndex};
 
 use super::*;

@@ -6,8 +6,7 @@ use std::sync::Arc;
 
 use api::problem::Code;
 use api::view::{RecordRange, to_json};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
 use kernel::{Genesis, LogIndex};
 use serde_json::{Value, json};
 use store::Backup;

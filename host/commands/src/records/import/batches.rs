@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::records::certificate::{Certificate, Verdict};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
+use kernel::model::records::{Certificate, RecordSet, SealedBatch, SealedRecord, Verdict};
 use kernel::{Digest, LogIndex};
 use rest::watch::RecordPosition;
 use wire::records::RecordWithProof;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use api::view::{ImportRefusal, ImportedRecords, RecordRange};
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use serde::Serialize;
 
 use crate::records::backup_contents::LACKING_HINT;

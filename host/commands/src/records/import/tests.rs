@@ -1,6 +1,6 @@
 use api::view::{ImportRefusal, RefusedBatch};
 use kernel::Genesis;
-use kernel::records::certificate::Verdict;
+use kernel::model::records::Verdict;
 
 use super::*;
 use crate::records::verify::tests::sample_at;

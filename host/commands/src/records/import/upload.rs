@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use api::problem::Code;
 use api::view::{ImportRefusal, ImportedRecords};
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
 use wire::records::write_import;
 
 use super::tally::Tally;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use api::directory::{self, Directory};
 use api::envelope::Envelope;
-use kernel::records::certificate::{Certificate, ProofError};
+use kernel::model::records::{Certificate, ProofError};
 
 use crate::client::printable;
 use crate::failure::Failure;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use kernel::Genesis;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 
 use crate::text::short;
 

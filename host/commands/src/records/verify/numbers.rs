@@ -78,7 +78,7 @@ impl Conflicts {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::certificate::Verdict;
+    use kernel::model::records::Verdict;
 
     use super::super::tests::sample_at;
     use super::*;

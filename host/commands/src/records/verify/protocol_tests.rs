@@ -6,7 +6,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kernel::Digest;
-use kernel::records::certificate::Verdict;
+use kernel::model::records::Verdict;
 use rustls::SignatureScheme;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use api::directory::{Directory, KnownSet, SetStatus, parse_genesis};
 use api::view::to_json;
-use kernel::records::set_limits::SetId;
+use kernel::model::records::SetId;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -3,9 +3,9 @@
 use api::directory::{Directory, Signers};
 use api::typed::Typed;
 use api::view::HoldingView;
-use kernel::points::statement::{Holding, HoldingProof, SignedStatement, Statement};
-use kernel::records::set_limits::SetId;
-use kernel::records::tenure::ProofScope;
+use kernel::model::points::{SignedStatement, Statement};
+use kernel::model::records::{ProofScope, SetId};
+use kernel::rules::points::statement::{Holding, HoldingProof};
 use kernel::{LogIndex, Points, RoundId, Standing};
 use serde_json::Value;
 
@@ -98,8 +98,8 @@ fn parse(view: &HoldingView) -> Result<(HoldingProof, SignedStatement), String> 
 mod tests {
     use api::view::to_json;
     use kernel::base::envelope::STATEMENT_TYPE;
-    use kernel::points::ledger::Wallet;
-    use kernel::points::statement::StatementTree;
+    use kernel::model::points::Wallet;
+    use kernel::rules::points::statement::StatementTree;
     use kernel::{ClusterId, Genesis, State};
     use net::keys::NodeKey;
 

@@ -3,9 +3,7 @@
 use api::directory::Directory;
 use api::view::{RecordRange, RecordView, to_json};
 use kernel::Genesis;
-use kernel::records::certificate::Verdict;
-use kernel::records::record_set::RecordSet;
-use kernel::records::set_limits::SetId;
+use kernel::model::records::{RecordSet, SetId, Verdict};
 use serde_json::Value;
 
 use super::authors::{AuthorCounts, proven_author};

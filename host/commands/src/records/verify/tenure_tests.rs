@@ -10,19 +10,17 @@ use api::header::Header;
 use api::view::HoldingView;
 use kernel::base::envelope::{ATTESTATION_TYPE, RECORD_TYPE, STATEMENT_TYPE, TIME_TYPE};
 use kernel::base::random::Random;
-use kernel::points::statement::{SealStatement, SignedStatement, Statement, StatementTree};
-use kernel::records::certificate::{Attestation, Verdict, leaves};
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::Record;
-use kernel::records::seal::Seal;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::set_import::KeyConflict;
-use kernel::records::set_limits::SetId;
-use kernel::records::times::{SignedTime, SignedTimes};
-use kernel::records::tree;
-use kernel::records::validators::{Validator, least_quorum};
-use kernel::round::Presence;
-use kernel::supers::restore::recovery::Recovery;
+use kernel::model::points::{SealStatement, SignedStatement, Statement};
+use kernel::model::records::certificate::leaves;
+use kernel::model::records::validators::least_quorum;
+use kernel::model::records::{
+    Attestation, Order, Record, Seal, SealedBatch, SetId, SignedTime, SignedTimes, SubmittedRecord, Validator, Verdict,
+    tree,
+};
+use kernel::model::restore::Recovery;
+use kernel::model::rounds::Presence;
+use kernel::rules::points::statement::StatementTree;
+use kernel::rules::records::set_import::KeyConflict;
 use kernel::testing::{self, NativePolicy, PolicyUpload};
 use kernel::{
     ClusterId, Command, Feature, FeatureLevel, Genesis, LogIndex, NodeId, Operation, Restore, RoundId, Settings, State,

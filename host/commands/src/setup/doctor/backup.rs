@@ -1,7 +1,7 @@
 //! Reports the age of the cluster's last backup.
 
 use api::view::BackupStatus;
-use kernel::supers::backup::{DAILY_MAX_AGE_HOURS, is_overdue};
+use kernel::restore::backup::{DAILY_MAX_AGE_HOURS, is_overdue};
 
 use super::Finding;
 use crate::text::duration_text;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use api::view::HistoryReach;
 use config::{Config, Role, Storage};
-use kernel::history_reach::Reach;
+use kernel::replay::history_reach::Reach;
 use local::files::DAMAGED_EXTENSION;
 use store::{FileKind, Inspection, StoppedSuper, StoreError, inspect};
 

@@ -4,8 +4,8 @@ use api::text::{set_command, stage_command};
 use api::view::{PoliciesView, PolicyView, SettingsView};
 use config::{Component, Config, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::members::admission::AdmissionMode;
-use kernel::policies::interface::Slot;
+use kernel::model::members::AdmissionMode;
+use kernel::model::policies::Slot;
 use kernel::{Digest, Settings};
 
 use super::Finding;

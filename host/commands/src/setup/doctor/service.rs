@@ -2,9 +2,7 @@
 
 use api::view::CheckView;
 use config::{Config, PeerAddress};
-use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::result::{CheckOutcome, HostReason};
+use kernel::model::checks::{CheckMode, CheckOutcome, HostReason, Transport};
 use net::connect::{LocalEndpoint, resolve};
 use net::dial::host_port;
 use net::joining::client::{SetupClient, SetupError};
@@ -189,6 +187,7 @@ mod tests {
     use std::path::Path;
 
     use config::Role;
+    use kernel::model::checks::Service;
     use wire::convert::checks::write_line;
     use wire::message::CheckLine;
 
@@ -246,7 +245,7 @@ mod tests {
         let mut config = Config::in_memory(Role::Follower, "f", Path::new(""));
         // The system rejects a name of this length without asking a server.
         for (name, is_reported) in [(String::new(), false), ("localhost".into(), false), ("x".repeat(300), true)] {
-            config.service = Some(kernel::checks::service::Service { port: 80, name, ..Default::default() });
+            config.service = Some(Service { port: 80, name, ..Default::default() });
             let finding = check_name(&config).await;
             assert_eq!(finding.is_some_and(|finding| finding.detail.contains("does not resolve")), is_reported);
         }

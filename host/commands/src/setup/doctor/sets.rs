@@ -38,9 +38,7 @@ pub(super) fn check(directory: &Directory) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::set_limits::SetLimits;
-    use kernel::records::tenure::{Span, Tenure};
-    use kernel::records::validators::Validator;
+    use kernel::model::records::{SetLimits, Span, Tenure, Validator};
     use kernel::{NodeId, State};
 
     use super::*;

@@ -1,13 +1,13 @@
 //! Checks the disk and the limits of the system.
 
-use std::io::{self, Write as _};
+use std::io;
+use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use config::{Config, Role, Storage};
-use kernel::records::budget::WRITE_BYTES;
-use local::disk_space;
-use local::disk_space::Space;
+use kernel::rules::records::budget::WRITE_BYTES;
+use local::disk_space::{self, Space};
 use net::listen::capacity::descriptors_for;
 use rustix::process::{Resource, getrlimit};
 

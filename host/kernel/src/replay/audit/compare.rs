@@ -9,11 +9,10 @@ use core::fmt::{Debug, Display};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Auditor, Difference, Stop};
-use crate::members::{Member, Profile};
-use crate::points::ledger::Account;
-use crate::points::payout::{Payout, PayoutRow, points_before, rows_digest};
-use crate::points::statement::Statement;
-use crate::policies::interface::Slot;
+use crate::model::members::{Member, Profile};
+use crate::model::points::{Account, Payout, PayoutRow, Statement};
+use crate::model::policies::Slot;
+use crate::rules::points::payout::{points_before, rows_digest};
 use crate::{ChangeLogEntry, LedgerLine, Meta, Move, MoveCause, NodeId, Outcome, RoundRecord, RowWrite, State};
 
 pub(super) type Compared = Result<(), Box<Difference>>;

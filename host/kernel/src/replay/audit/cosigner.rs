@@ -11,7 +11,8 @@ use std::collections::{BTreeSet, VecDeque};
 use minicbor::{Decode, Encode};
 
 use super::{Auditor, Policies, Stop, compare};
-use crate::points::statement::{SignedStatement, Statement, StatementTree};
+use crate::model::points::{SignedStatement, Statement};
+use crate::rules::points::statement::StatementTree;
 use crate::{ClusterId, Command, LogIndex, NodeId, RoundId, State};
 
 /// Number of its latest statements that a validator offers, so that a slower validator can still complete a quorum.

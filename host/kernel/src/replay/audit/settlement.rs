@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use super::compare::{Compared, column, fields, optional, value};
 use super::{Difference, Policies, Totals};
-use crate::legacy::first_merge;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::inflate_delta;
-use crate::policies::interface::{FaultKind, Policy, Slot};
-use crate::round::{OpenRound, PartialReport, Presence, Report, SeatRow, merge};
+use crate::model::policies::memory::inflate_delta;
+use crate::model::policies::{FaultKind, Policy, Slot};
+use crate::model::rounds::{OpenRound, PartialReport, Presence, Report, SeatRow};
+use crate::observe::rounds::merge::{self, legacy as first_merge};
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::{Answer, Digest, Feature, NodeId, RoundId, Settle, SlotDecision, Standing, State};
 
 /// The part of the state after a settlement that the partial reports of later rounds refer to.

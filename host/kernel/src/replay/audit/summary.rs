@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::machine::attachment::Attachment;
-use crate::members::Member;
-use crate::points::ledger::Account;
-use crate::points::payout::Payout;
-use crate::supers::restore::report::Subject;
+use crate::model::access::Attachment;
+use crate::model::members::Member;
+use crate::model::points::{Account, Payout};
+use crate::model::restore::Subject;
 use crate::{
     Command, LedgerLine, LineKind, MemberNumber, NodeId, Operation, Outcome, Points, Reply, RoundId, RoundRecord,
     RowWrite, State,
@@ -294,8 +293,8 @@ fn add_points(sums: &mut BTreeMap<MemberNumber, Points>, member: MemberNumber, p
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::points::payout::tests::with_address;
-    use crate::signed_requests::tests::id;
+    use crate::model::access::signed::tests::id;
+    use crate::rules::points::payout::tests::with_address;
     use crate::transcripts::world::{SimulatedRound, World};
     use crate::{Compensation, testing};
 

@@ -4,25 +4,26 @@ use ed25519_dalek::Signer as _;
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, STATEMENT_TYPE, pae};
-use crate::machine::command::*;
-use crate::points::statement::{SealStatement, SignedStatement, StatementStates};
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{Fault, FaultKind, presence};
-use crate::records::validators::Validator;
-use crate::round::fixture::{key, partial_from, row, sign};
-use crate::round::leader::MergeInput;
-use crate::round::{OpenRound, PartialReport, Report, SeatRow, cause};
-use crate::signed_requests::tests::{id, signed};
+use crate::model::access::signed::tests::{id, signed};
+use crate::model::command::*;
+use crate::model::points::{SealStatement, SignedStatement};
+use crate::model::policies::interface::presence;
+use crate::model::policies::{Fault, FaultKind};
+use crate::model::records::Validator;
+use crate::model::rounds::{OpenRound, PartialReport, Report, SeatRow, cause};
+use crate::observe::rounds::fixture::{key, partial_from, row, sign};
+use crate::observe::rounds::leader::MergeInput;
+use crate::rules::points::statement::StatementStates;
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::testing::{self, NativePolicy, PolicyUpload};
 use crate::transcripts::world::node;
 use crate::{Genesis, ProtocolVersion, Settings, Signature, Standing};
+use cluster::{Available, Cluster, signed_by, validator};
 
 mod cluster;
 mod listed;
 mod payouts;
 mod verdicts;
-
-use cluster::{Available, Cluster, signed_by, validator};
 
 fn difference<T: fmt::Debug>(result: Result<T, Stop>) -> Difference {
     let Err(Stop::Difference(difference)) = result else { panic!("no difference: {result:?}") };

@@ -2,9 +2,9 @@
 //! leader, and cannot verify them before they sign. Re-execution derives them from the log.
 
 use super::{Auditor, Difference, Policies, Stop};
-use crate::policies::interface::{Fault, Policy};
-use crate::records::review::{POLICY_FAULT, Review, review_checked};
-use crate::records::seal::Seal;
+use crate::model::policies::{Fault, Policy};
+use crate::model::records::review::{POLICY_FAULT, review_checked};
+use crate::model::records::{Review, Seal};
 
 impl Auditor {
     /// The first verdict of a seal that does not follow from the log. Call this before the seal removes the records.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::members::Member;
-use crate::policies::interface::{Fault, Slot};
+use crate::model::members::Member;
+use crate::model::policies::{Fault, Slot};
+use crate::model::rounds::Presence;
 use crate::replay::simulation::record;
-use crate::round::Presence;
 use crate::{MemberNumber, Move, NodeId, Outcome, Points, RoundId, RoundRecord, RowWrite, Standing, State};
 
 /// Maximum number of samples: about one for each pixel of a plot.

@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::policies::interface::{Fault, FaultKind, Policy, Tariff};
-use crate::records::certificate::Verdict;
-use crate::records::order::{Batch, BatchContents};
-use crate::records::review::{RecordFault, Review, evaluate_batch, verdicts};
+use crate::model::policies::{Fault, FaultKind, Policy, Tariff};
+use crate::model::records::review::{evaluate_batch, verdicts};
+use crate::model::records::{Batch, BatchContents, RecordFault, Review, Verdict};
 use crate::{Command, Digest, Effects, LogIndex, Mode, NodeId, RoundId, RowWrite, State};
 
 /// Maximum number of changed records that a score lists.

@@ -1,8 +1,9 @@
 use super::*;
 use crate::Points;
-use crate::policies::interface::{Policy, Slot, flag};
-use crate::readings::MISSING;
-use crate::round::{Presence, cause};
+use crate::model::members::readings::MISSING;
+use crate::model::policies::interface::flag;
+use crate::model::policies::{Policy, Slot};
+use crate::model::rounds::{Presence, cause};
 use crate::testing::NativePolicy;
 use crate::transcripts::world::{SimulatedRound, World, node, policy};
 

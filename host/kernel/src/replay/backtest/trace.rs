@@ -4,11 +4,13 @@
 //! node joins again in the same way after a ban. It never says goodbye.
 
 use super::Score;
-use crate::policies::PolicyRow;
-use crate::policies::interface::{Slot, presence};
-use crate::readings::{ReadingColumns, ReadingNames, Reported};
+use crate::model::members::{ReadingColumns, ReadingNames, Reported};
+use crate::model::policies::interface::presence;
+use crate::model::policies::{PolicyRow, Slot};
+use crate::model::rounds::partial::rtt_code;
+use crate::model::rounds::{Bits, GuardResult, Presence, Report, SeatReport, fact};
+use crate::observe::rounds::guard;
 use crate::replay::simulation::{Decide, NextRound, Rules};
-use crate::round::{Bits, GuardResult, Presence, Report, SeatReport, fact, guard, rtt_code};
 use crate::{
     ClusterEvent, ClusterId, Command, CreateCluster, Digest, Effects, FeatureLevel, Genesis, Ip, Join, LogIndex, Mode,
     NodeId, Operation, ProtocolVersion, RaiseLevel, RoundId, Settings, StartTerm, State, Super, Term,
@@ -44,7 +46,7 @@ pub struct TraceRound {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReportedValue {
     Data(u64),
-    /// A name, and millionths or [`MISSING`](crate::readings::MISSING).
+    /// A name, and millionths or [`MISSING`](crate::model::members::readings::MISSING).
     Reading(String, i64),
 }
 

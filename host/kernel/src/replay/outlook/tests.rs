@@ -1,8 +1,9 @@
 use super::*;
-use crate::members::owner::maintenance::Window;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward, flag, presence};
-use crate::round::cause;
+use crate::model::members::Window;
+use crate::model::policies::interface::{flag, presence};
+use crate::model::policies::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
+use crate::model::rounds::cause;
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{Command, Settings};
 
@@ -172,7 +173,8 @@ fn nothing_is_foreseen_for_rounds_that_will_be_suspect() {
 
 #[test]
 fn members_that_stay_up_repeat_their_readings() {
-    use crate::readings::{MISSING, ReadingColumn};
+    use crate::model::members::ReadingColumn;
+    use crate::model::members::readings::MISSING;
 
     let (mut world, _) = cluster(5, 1);
     let away = *world.state.queue.first().unwrap();

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use crate::State;
 use crate::base::format::pluralize;
 use crate::base::limits::AUTHOR_DAY_MS;
-use crate::policies::interface::{Fault, Policy};
-use crate::records::author_facts::AuthorFacts;
-use crate::records::order::{Batch, Order, SubmittedRecord};
-use crate::records::review::{BatchContext, RecordFault, Review, ReviewedRecord, review_checked};
-use crate::records::usage::Usage;
+use crate::model::policies::{Fault, Policy};
+use crate::model::records::review::review_checked;
+use crate::model::records::{
+    AuthorFacts, Batch, BatchContext, Order, RecordFault, Review, ReviewedRecord, SubmittedRecord, Usage,
+};
 
 /// The code of a signed record. Codes from 1 on number the reasons for which a policy refuses a record.
 const SIGNED: u16 = 0;

@@ -2,12 +2,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 use crate::base::envelope::{CLAIM_TYPE, OBJECTION_TYPE};
-use crate::policies::ShadowRun;
-use crate::policies::calls::DecisionInputs;
-use crate::policies::interface::{FaultKind, Policy};
+use crate::model::access::signed::tests::{id, signed};
+use crate::model::policies::{FaultKind, Policy, ShadowRun};
+use crate::model::rounds::{Presence, cause};
 use crate::replay::worst::Side;
-use crate::round::{Presence, cause};
-use crate::signed_requests::tests::{id, signed};
+use crate::rules::rounds::calls::DecisionInputs;
 use crate::testing::{self, NativePolicy};
 use crate::transcripts::world::{SimulatedRound, World, policy};
 use crate::{Leave, SettingChange, Settings};

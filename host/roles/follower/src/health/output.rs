@@ -1,7 +1,8 @@
 //! Reads what a health command has printed: a whole number, or a JSON object with readings.
 
 use kernel::base::format::pluralize;
-use kernel::readings::{self, MAX_NAMES, NAME_RULE, ReadingError, ReadingNames, Readings, Reported};
+use kernel::model::members::readings::{self, MAX_NAMES, NAME_RULE};
+use kernel::model::members::{ReadingError, ReadingNames, Readings, Reported};
 
 use super::object;
 

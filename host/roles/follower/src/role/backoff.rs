@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use kernel::base::limits::{BACKOFF_MS, REFUSED_WAIT_MS};
 use kernel::base::random::Random;
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
+use kernel::model::members::{AdmissionError, HelloRejection};
 use local::retry::doubled;
 use net::known_peers::RoundTiming;
 use wire::message::{RefusalMessage, Welcome};
@@ -103,6 +102,7 @@ fn doubled_ms(first_ms: u64, times: u32, max_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use kernel::model::members::ReadingNames;
     use kernel::{ClusterId, RoundId};
 
     use super::*;
@@ -125,7 +125,7 @@ mod tests {
             policies: None,
             time_ms: None,
             public_url: None,
-            reading_names: kernel::readings::ReadingNames::default(),
+            reading_names: ReadingNames::default(),
         }
     }
 

@@ -3,12 +3,13 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
-use config::{self, PeerAddress};
+use config;
+use config::PeerAddress;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::random::Random;
-use kernel::members::HelloRejection;
+use kernel::model::members::HelloRejection;
 use local::retry::doubled;
 use net::directory_cache::DirectoryCache;
 use tokio::sync::watch;

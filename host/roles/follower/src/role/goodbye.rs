@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::members::HelloRejection;
+use kernel::model::members::{HelloRejection, Intent};
 use net::dial::LocalEndpoint;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use wire::message::{FromFollower, GoodbyeAnswer, Intent, ToFollower};
+use wire::message::{FromFollower, GoodbyeAnswer, ToFollower};
 use wire::stagger::first_success;
 use wire::{convert, pb};
 

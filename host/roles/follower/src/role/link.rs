@@ -4,12 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::announced_policies::KnownPolicies;
 use api::events::EventKind;
 use config::PeerAddress;
 use kernel::base::format::format_duration;
-use kernel::members::HelloRejection;
-use kernel::readings::{ReadingNames, Reported};
+use kernel::model::members::{HelloRejection, ReadingNames, Reported};
 use kernel::{ClusterId, Genesis};
 use net::dial;
 use parking_lot::{Mutex, MutexGuard};
@@ -24,6 +22,7 @@ use super::super_selector::{Next, SuperSelector};
 use super::super_stream::{self, StreamEnd};
 use super::waits::Waits;
 use super::{FollowerError, FollowerSettings, FollowerView, RejectionInfo, messages};
+use crate::announced_policies::KnownPolicies;
 use crate::checks::CheckLog;
 use crate::health::Health;
 

@@ -1,16 +1,15 @@
 //! Texts about a follower, for its log and its status.
 
-use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
 use api::action::{Action, ActionKind, Hint, Machine};
 use api::hint;
-use api::text::after_standing;
-use api::text::format_utc;
+use api::text::{after_standing, format_utc};
 use kernel::Standing;
 use kernel::base::format::{format_duration, rounds};
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
+use kernel::model::members::{AdmissionError, HelloRejection};
 use wire::message::{FollowerStatus, PolicyName, ScheduledKind};
 use wire::version::OURS;
+
+use crate::announced_policies::{NoticePeriod, PolicyChange, PolicyChangeKind};
 
 pub const RETIRED: &str = "the owner has retired this node";
 pub const RETIRED_REMEDY: &str =
@@ -190,8 +189,8 @@ fn or_none(reason: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::interface::Slot;
-    use kernel::round::Presence;
+    use kernel::model::policies::Slot;
+    use kernel::model::rounds::Presence;
     use kernel::{Digest, MemberStatus, NodeId, Points, RoundId};
 
     use super::*;

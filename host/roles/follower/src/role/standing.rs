@@ -1,8 +1,7 @@
 //! What a follower knows about its standing. Its status, its metrics and its notifications all read it here.
 
 use kernel::Standing;
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
+use kernel::model::members::{AdmissionError, HelloRejection};
 use wire::message::FollowerStatus;
 
 use super::{FollowerView, RejectionInfo};
@@ -71,7 +70,7 @@ impl FollowerView {
 #[cfg(test)]
 mod tests {
     use api::view::{IncidentView, NodeState};
-    use kernel::round::Presence;
+    use kernel::model::rounds::Presence;
     use kernel::{MemberStatus, NodeId, Points, RoundId};
 
     use super::*;

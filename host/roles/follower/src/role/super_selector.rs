@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::base::random::Random;
-use kernel::members::HelloRejection;
+use kernel::model::members::HelloRejection;
 use kernel::{Digest, NodeId};
 use net::dial;
 use net::known_peers::KnownPeers;

@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use kernel::base::format::format_duration;
-use kernel::readings::Reported;
-use kernel::round::Presence;
+use kernel::model::members::{Intent, Reported};
+use kernel::model::rounds::Presence;
+use kernel::model::time::offset_ms;
 use kernel::{ClusterId, Genesis, NodeId, RoundId, Standing};
-use net::dial;
-use net::dial::DialError;
+use net::dial::{self, DialError};
 use net::joining::token::{read_invitation, remove_token};
 use net::known_peers::{KnownPeersError, RoundTiming, SuperList};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 use wire::message::{
-    FollowerStatus, FromFollower, Hello, Intent, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
+    FollowerStatus, FromFollower, Hello, Ping, Pong, RefusalMessage, Role, SuperAddress, ToFollower, Welcome,
 };
 use wire::{Io, convert, pb, version};
 
@@ -209,7 +209,7 @@ impl SuperStream<'_> {
             .time_ms
             .and_then(|theirs_ms| shared.update_absence(|absence| absence.compare_clocks(shared.time_ms(), theirs_ms)));
         if let Some(off_ms) = off_ms {
-            let cluster_off_ms = kernel::time::offset_ms(shared.settings.known.time().now_ms(), shared.time_ms());
+            let cluster_off_ms = offset_ms(shared.settings.known.time().now_ms(), shared.time_ms());
             tracing::warn!("{}", messages::describe_clock(off_ms, cluster_off_ms));
         }
 

@@ -86,7 +86,7 @@ impl Waits {
 #[cfg(test)]
 mod tests {
     use kernel::Settings;
-    use kernel::round::grace::grace_rounds;
+    use kernel::observe::rounds::grace::grace_rounds;
 
     use super::*;
 

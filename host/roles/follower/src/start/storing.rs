@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use api::problem::Problem;
 use api::view::NodeState;
-use kernel::members::HelloRejection;
-use kernel::policies::interface::Slot;
+use kernel::model::members::HelloRejection;
+use kernel::model::policies::Slot;
 use kernel::{ClusterId, Genesis, LogIndex, NodeId};
 use local::tasks::{infallible, run_until};
 use net::dial::Dialer;

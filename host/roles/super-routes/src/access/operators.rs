@@ -5,7 +5,7 @@ use api::request::{AddOperator, Reason};
 use api::view::{Changed, OperatorView, Operators};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::operator::names::NamedOperator;
+use kernel::model::access::NamedOperator;
 use kernel::{Digest, Operation};
 use rest::input::{JsonBody, QueryParams, ReadLevel, ReadQuery, parse_id};
 

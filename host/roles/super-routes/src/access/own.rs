@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::problem::{Code, Problem};
-use kernel::members::admission::AdmissionError;
-use kernel::points::address::PayoutAddress;
-use kernel::points::payout::PayoutRow;
+use kernel::model::members::AdmissionError;
+use kernel::model::points::{PayoutAddress, PayoutRow};
 use kernel::{IdPrefix, NodeId, State};
 use rest::access::Caller;
 use rest::short_ids::single;

@@ -5,8 +5,8 @@ use api::request::{IssuePermit, PermitRole, RevokePermit};
 use api::view::{Changed, PermitView, Permits};
 use axum::extract::State;
 use kernel::Operation;
-use kernel::members::admission::Terms;
-use kernel::supers::permits::TrustedRole;
+use kernel::model::access::TrustedRole;
+use kernel::model::members::Terms;
 use rest::input::{JsonBody, QueryParams, ReadQuery, parse_id};
 
 use crate::App;

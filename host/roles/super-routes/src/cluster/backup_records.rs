@@ -7,7 +7,7 @@ use api::problem::{Code, Problem};
 use axum::extract::State;
 use config::PeerAddress;
 use kernel::NodeId;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use rest::capacity::blocking;
 use rest::input::QueryParams;
 use rest::requester::Requester;

@@ -7,7 +7,7 @@ use api::problem::Problem;
 use api::view::{CHANGE_TOPICS, ChangeContext, ChangeHeading, ChangeView, Changes};
 use axum::extract::State;
 use kernel::base::format::pluralize;
-use kernel::members::labels::table::LabelTable;
+use kernel::model::members::LabelTable;
 use kernel::{ChangeLogEntry, ChangeSubject, Command, LogIndex, NodeId, Operation, Points};
 use rest::access::Caller;
 use rest::input::QueryParams;

@@ -8,10 +8,9 @@ use api::view::{
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::checks::CheckMode;
-use kernel::operator::preview::SettingEffect;
-use kernel::{Operation, Rejection, RoundId, SettingChange, Settings};
+use kernel::model::checks::CheckMode;
+use kernel::replay::preview::SettingEffect;
+use kernel::{Operation, Rejection, RoundId, SettingChange, Settings, State as Cluster};
 use rest::input::{JsonBody, QueryParams, ReadQuery};
 use rest::tag::{IfNoneMatch, Tag};
 use serde_json::Value;

@@ -8,9 +8,8 @@ use api::text::format_utc;
 use api::view::explanation::{Advice, Explanation};
 use api::view::{Cause, CauseKind, NodeWarning};
 use kernel::Standing;
-use kernel::checks::result::CheckOutcome;
-use kernel::round::facts::{Condition, Observation};
-use kernel::round::{Presence, fact};
+use kernel::model::checks::CheckOutcome;
+use kernel::model::rounds::{Condition, Observation, Presence, fact};
 
 use super::sentences::{enumerate, label};
 use super::{Background, listed};

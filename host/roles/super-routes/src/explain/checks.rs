@@ -5,8 +5,9 @@
 use api::typed::Typed;
 use api::view::explanation::{Explanation, SeenView, Situation};
 use api::view::{CheckView, MemberChecks};
-use kernel::checks::result::CheckOutcome::{self, Failed, Passed, Unknown};
-use kernel::settlement::grounds::PingResult;
+use kernel::model::checks::CheckOutcome;
+use kernel::model::checks::CheckOutcome::{Failed, Passed, Unknown};
+use kernel::model::standing::PingResult;
 
 use super::sentences::policy_sentence;
 use super::spans::Sentence;

@@ -3,8 +3,8 @@
 use api::view::EntryView;
 use api::view::explanation::{Claims, Explanation};
 use kernel::base::format::pluralize;
-use kernel::members::Member;
-use kernel::points::ledger::Account;
+use kernel::model::members::Member;
+use kernel::model::points::Account;
 use kernel::{LineKind, NodeId, State};
 use store::{AccountLine, Store, StoreError};
 

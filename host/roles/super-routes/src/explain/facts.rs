@@ -3,8 +3,7 @@
 use api::view::MemberChecks;
 use api::view::explanation::{Explanation, RoundExcuse, Situation};
 use kernel::Standing;
-use kernel::round::blame::ExcuseKind;
-use kernel::round::facts::{Condition, Observation};
+use kernel::model::rounds::{Condition, ExcuseKind, Observation};
 
 use super::spans::Sentence;
 use super::{Background, checks, listed};

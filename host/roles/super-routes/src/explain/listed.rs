@@ -6,9 +6,7 @@ use api::kinds::AdviceCause;
 use api::view::ListMembership;
 use api::view::explanation::{Advice, Explanation, SeenView, Situation};
 use kernel::Standing;
-use kernel::round::Presence;
-use kernel::round::facts::{Condition, Observation};
-use kernel::settlement::exceptions::Exception;
+use kernel::model::rounds::{Condition, Exception, Observation, Presence};
 
 use super::advice::{self, step};
 use super::sentences::label;

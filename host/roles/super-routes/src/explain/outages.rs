@@ -4,7 +4,7 @@ use api::period::Period;
 use api::view::explanation::{Explanation, OutageSum};
 use api::view::{Diagnosis, OutageView};
 use kernel::base::format::{format_duration, pluralize};
-use kernel::members::outages::OutageKind;
+use kernel::model::members::OutageKind;
 use store::{Store, StoreError};
 use supernode::outages::OutageReader;
 

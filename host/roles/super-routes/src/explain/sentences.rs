@@ -14,12 +14,10 @@ use api::view::explanation::{
 };
 use kernel::Standing;
 use kernel::base::format::{pluralize, rounds};
-use kernel::round::blame::ExcuseKind;
-use kernel::round::facts::Observation;
-use kernel::round::{Presence, cause, fact};
-use kernel::settlement::exceptions::Exception;
-use kernel::settlement::grounds::PingResult;
-use kernel::settlement::standings::BAN_DEFERRED;
+use kernel::model::points::PayoutAddress;
+use kernel::model::rounds::{Exception, ExcuseKind, Observation, Presence, cause, fact};
+use kernel::model::standing::PingResult;
+use kernel::rules::rounds::standings::BAN_DEFERRED;
 
 use super::spans::Sentence;
 use super::{Background, checks, claims, facts, listed, outages, situation};
@@ -318,7 +316,7 @@ fn payouts(explanation: &Explanation, background: &Background) -> Vec<Sentence> 
     if let Some(address) = &explanation.now.payout_address
         && explanation.points.is_some()
         && !background.lacks_payout_address
-        && address != kernel::points::address::PayoutAddress::HIDDEN
+        && address != PayoutAddress::HIDDEN
     {
         text.push(Sentence::from("Payouts assign its earned points to ").code(address).text("."));
     }

@@ -6,8 +6,8 @@ use api::view::explanation::{Explanation, Situation};
 use api::view::{FormerKey, KeyView, MaintenanceWindow, NodeWarning, StateView};
 use kernel::Standing;
 use kernel::base::format::{format_duration, pluralize, rounds};
-use kernel::members::labels::parse_number;
-use kernel::round::blame::ExcuseKind;
+use kernel::model::members::labels::parse_number;
+use kernel::model::rounds::ExcuseKind;
 
 use super::sentences::{because, enumerate, label};
 use super::spans::Sentence;

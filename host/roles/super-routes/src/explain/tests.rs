@@ -3,18 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::view::NodeObservation;
 use kernel::base::format::format_duration;
 use kernel::base::random::Random;
-use kernel::members::QueueState;
-use kernel::members::owner::OwnerAction;
+use kernel::model::members::{OwnerAction, QueueState};
+use kernel::model::rounds::cause;
 use kernel::replay::outlook::Projection;
-use kernel::round::cause;
 use kernel::{Answer, Command, Leave, Operation, Settings, Settle};
 use store::Disk;
-use supernode::test_cluster::TestCluster;
-
-use api::view::NodeObservation;
 use supernode::early_warnings::EarlyWarnings;
+use supernode::test_cluster::TestCluster;
 
 use super::*;
 

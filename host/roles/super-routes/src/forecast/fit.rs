@@ -18,8 +18,11 @@ use std::sync::Arc;
 use api::view::ForecastFit;
 use kernel::State;
 use kernel::base::format::pluralize;
-use kernel::members::reliability::{FailureRate, HORIZON_HOURS, KEPT_HOURS, Past, PastBlock, Prior};
-use kernel::round::Presence;
+use kernel::model::members::reliability::forecast::HORIZON_HOURS;
+use kernel::model::members::reliability::past::KEPT_HOURS;
+use kernel::model::members::{FailureRate, Past, PastBlock, Prior};
+use kernel::model::rounds::Presence;
+
 use score::Scorer;
 use search::Histogram;
 

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::header;
 use axum::response::IntoResponse;
 use kernel::base::format::pluralize;
-use kernel::members::list::is_member_name;
+use kernel::model::members::list::is_member_name;
 use kernel::{Digest, NodeId};
 use rest::tag::IfNoneMatch;
 

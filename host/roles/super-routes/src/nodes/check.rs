@@ -6,7 +6,7 @@ use api::problem::{Code, Problem};
 use api::view::{CheckView, MemberChecks, NodeChecked, StateView, non_empty};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::checks::report::CheckedRound;
+use kernel::model::checks::CheckedRound;
 use kernel::{NodeId, State as Cluster};
 use rest::parameters::NoBody;
 use supernode::checks::spot::SpotError;

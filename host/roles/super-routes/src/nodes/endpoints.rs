@@ -7,8 +7,8 @@ use api::request::{EndpointBody, Reason};
 use api::view::ApprovedEndpoint;
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::checks::exposure::{KEY_IN_URL, KEY_IN_URL_HINT, PublishedKeys};
-use kernel::checks::service::{Endpoint, ServiceError};
+use kernel::model::checks::{Endpoint, ServiceError};
+use kernel::observe::checks::exposure::{KEY_IN_URL, KEY_IN_URL_HINT, PublishedKeys};
 use kernel::{NodeId, Operation, Reply};
 use rest::input::JsonBody;
 

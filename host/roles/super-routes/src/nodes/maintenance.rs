@@ -5,9 +5,8 @@ use api::request::{AddMaintenanceBody, LiftMaintenanceBody};
 use api::view::{Changed, MaintenanceAdded};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::operator::maintenance::{WindowChoice, WindowEnd, WindowRequest};
-use kernel::{NodeId, Operation, Rejection, Reply};
+use kernel::model::members::{WindowChoice, WindowEnd, WindowRequest};
+use kernel::{NodeId, Operation, Rejection, Reply, State as Cluster};
 use rest::parameters::{DryRunQuery, PreviewBody};
 
 use super::bans::named_nodes;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use api::problem::Problem;
 use api::view::{Diagnosis, Evidence, GroupTallies, HealthState, NodeGroup, StateFilter, StateView, non_empty};
 use axum::extract::State;
-use kernel::members::Member;
+use kernel::model::members::Member;
 use kernel::{NodeId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadQuery};

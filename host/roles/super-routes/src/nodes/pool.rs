@@ -20,10 +20,9 @@ use api::problem::Problem;
 use api::view::{AddressFamily, OldPoolView, OldReason, PoolEntryView, PoolState, PoolView, nonzero_round};
 use axum::extract::State;
 use axum::response::IntoResponse;
-use kernel::State as Cluster;
-use kernel::checks::CheckMode;
-use kernel::checks::pool_basis::PoolBasis;
-use kernel::{Digest, LogIndex, RoundId};
+use kernel::model::checks::CheckMode;
+use kernel::rules::checks::pool_basis::PoolBasis;
+use kernel::{Digest, LogIndex, RoundId, State as Cluster};
 use parking_lot::{Mutex, RwLock, RwLockUpgradableReadGuard};
 use rest::input::{POOL_HEADER, QueryParams, ReadLevel};
 use rest::tag::{IfNoneMatch, Tag};
@@ -31,12 +30,13 @@ use serde::{Deserialize, Serialize};
 use supernode::SuperPart;
 use utoipa::{IntoParams, ToSchema};
 
-pub(crate) use self::members::is_published;
 use self::members::{Filter, Members};
 use crate::App;
 use crate::conditions::Tagged;
 use crate::nodes::labels::LabelFilters;
 use crate::response::{ReadResponse, Rendered};
+
+pub(crate) use self::members::is_published;
 
 /// The list is stale if no round was settled for this many intervals and [`ELECTION_MS`].
 const STALE_ROUNDS: u64 = 3;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use api::problem::Problem;
 use api::view::{ReportedView, reading_numbers};
-use kernel::readings::{ReadingColumns, Readings};
-use kernel::round::Presence;
+use kernel::model::members::{ReadingColumns, Readings};
+use kernel::model::rounds::Presence;
 use kernel::{NodeId, RoundId, State};
 use rest::access::Caller;
 use rest::requester::Requester;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use api::problem::Problem;
 use axum::extract::State;
-use kernel::round::facts::Condition;
+use kernel::model::rounds::Condition;
 use kernel::{MemberNumber, NodeId, RoundId, Standing, State as Cluster};
 use rest::input::{QueryParams, ReadQuery};
 use serde::Serialize;

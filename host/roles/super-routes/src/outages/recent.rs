@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::period::Period;
 use api::view::{Cause, CauseCount, OutageGroup, RecentOutages};
 use kernel::State;
-use kernel::members::outages::{OutageKind, OutageRow, together};
+use kernel::model::members::{OutageKind, OutageRow};
+use kernel::rules::members::outages::together;
 use store::{Store, StoreError};
 use supernode::outages::{OutageReader, view};
 

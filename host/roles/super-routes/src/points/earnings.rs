@@ -20,11 +20,9 @@ use api::view::{Amounts, Earnings, EarningsBy, EarningsPeriod, NodeEarnings, Pay
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use kernel::State as Cluster;
-use kernel::members::Member;
-use kernel::members::owner::past::PastOwner;
-use kernel::points::payout::coverage::Candidate;
-use kernel::{NodeId, RoundId};
+use kernel::model::members::{Member, PastOwner};
+use kernel::rules::points::payout::coverage::Candidate;
+use kernel::{NodeId, RoundId, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;

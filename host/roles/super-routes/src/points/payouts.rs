@@ -13,7 +13,7 @@ use api::problem::{Code, Problem};
 use api::view::{PageLinks, PayoutView, Payouts};
 use axum::extract::State;
 use kernel::State as Cluster;
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::points::{Payout, PayoutRow};
 use rest::input::{QueryParams, ReadLevel, ReadQuery};
 use rest::paging::{HISTORY_PAGE, ListQuery, page_of_map};
 use store::Seek;

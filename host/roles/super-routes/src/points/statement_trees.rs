@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use api::problem::{Code, Problem};
-use kernel::points::statement::{SignedStatement, StatementLink, StatementTree};
+use kernel::model::points::{SignedStatement, StatementLink};
+use kernel::rules::points::statement::StatementTree;
 use kernel::{RoundId, State};
 use parking_lot::Mutex;
 use rest::store_failed;

@@ -6,7 +6,7 @@ use api::request::{ActivateAllBody, ActivateBody, Reason};
 use api::view::{ActivatedPolicies, EffectiveFrom, ReplicaView, replicas, to_json};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, Operation, Reply, RoundId};
 use rest::input::JsonBody;
 use rest::parameters::{DryRunQuery, PreviewBody};

@@ -6,7 +6,7 @@ use api::view::{EffectiveFrom, ShadowOf, ShadowView};
 use axum::extract::State;
 use axum::http::StatusCode;
 use kernel::Operation;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use rest::input::JsonBody;
 
 use crate::App;

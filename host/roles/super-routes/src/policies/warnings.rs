@@ -4,7 +4,7 @@ use api::problem::{Code, Problem};
 use api::view::PolicyWarnings;
 use axum::extract::State;
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;
 use supernode::policy_manager::Assessment;

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::problem::Problem;
-use kernel::members::Member;
-use kernel::round::Presence;
-use kernel::settlement::exceptions::Exception;
+use kernel::model::members::Member;
+use kernel::model::rounds::{Exception, Presence};
 use kernel::{MemberNumber, NodeId, RoundRecord, State};
 
 use crate::App;

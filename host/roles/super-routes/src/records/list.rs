@@ -4,9 +4,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use api::view::{MissingRecords, RecordView, RecordsPage, SinceView};
-use kernel::records::absence::Absence;
-use kernel::records::filter::RecordFilter;
-use kernel::records::order::Batch;
+use kernel::model::records::Batch;
+use kernel::rules::records::absence::Absence;
+use kernel::rules::records::filter::RecordFilter;
 use rest::records::{PAGE_BYTES, PageRequest};
 use store::{Direction, Seek};
 use supernode::group::Group;

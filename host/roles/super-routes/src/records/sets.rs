@@ -8,7 +8,7 @@ use api::saved_keys::SavedKeys;
 use api::view::Changed;
 use axum::extract::{Request, State};
 use kernel::Operation;
-use kernel::records::set_limits::SetId;
+use kernel::model::records::SetId;
 use rest::input::{JsonBody as Body, QueryParams};
 use rest::parameters::envelope_body;
 use serde::Deserialize;

@@ -12,12 +12,11 @@ use api::view::{
 };
 use axum::extract::{FromRequestParts, State};
 use axum::http::request::Parts;
-use kernel::State as Cluster;
 use kernel::base::format::hex;
-use kernel::policies::calls::{DecisionInputs, Inputs};
-use kernel::policies::interface::{Fault, Slot};
-use kernel::policies::{PolicyRow, inflate_delta};
-use kernel::{Answer, Digest, NodeId, RoundId, Settle, SlotRecord};
+use kernel::model::policies::memory::inflate_delta;
+use kernel::model::policies::{Fault, PolicyRow, Slot};
+use kernel::rules::rounds::calls::{DecisionInputs, Inputs};
+use kernel::{Answer, Digest, NodeId, RoundId, Settle, SlotRecord, State as Cluster};
 use rest::access::Caller;
 use rest::input::{QueryParams, ReadLevel};
 use serde::Deserialize;

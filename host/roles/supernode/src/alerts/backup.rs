@@ -1,7 +1,7 @@
 //! The alert about backups that have stopped.
 
 use kernel::State;
-use kernel::supers::backup::is_overdue;
+use kernel::restore::backup::is_overdue;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldBackup {

@@ -1,7 +1,7 @@
 //! The alerts about time.
 
 use kernel::Meta;
-use kernel::time::clock::OwnClock;
+use kernel::rules::time::clock::OwnClock;
 
 use super::Health;
 use crate::findings::Answer;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::view::{Alert, HeldMember};
-use kernel::history_reach::Reach;
-use kernel::policies::interface::Slot;
-use kernel::records::validators::Validator;
-use kernel::settlement::deductions::LargeDeductions;
-use kernel::time::clock::OwnClock;
+use kernel::model::policies::Slot;
+use kernel::model::records::Validator;
+use kernel::model::rounds::LargeDeductions;
+use kernel::replay::history_reach::Reach;
+use kernel::rules::time::clock::OwnClock;
 use kernel::{NodeId, RoundId};
 use notify::delivery::HookState;
 use raft::{DistantMember, Exclusion, Member};

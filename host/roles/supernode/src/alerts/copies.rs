@@ -1,8 +1,8 @@
 //! The alert and the series about the copies of sealed records.
 
 use kernel::State;
-use kernel::records::copies::{Copies, ValidatorCounts};
-use kernel::records::validators::Validator;
+use kernel::model::records::Validator;
+use kernel::rules::records::copies::{Copies, ValidatorCounts};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use rest::metrics::Series;

@@ -4,10 +4,8 @@
 //! They follow from the replicated state, so every super raises them, also after a restart.
 
 use api::view::{FailureView, HeldMember, PreviousPolicy, shares_silence};
-use kernel::policies::FuelUse;
-use kernel::policies::interface::Slot;
-use kernel::round::cause;
-use kernel::round::facts::Observation;
+use kernel::model::policies::{FuelUse, Slot};
+use kernel::model::rounds::{Observation, cause};
 use kernel::{Digest, NodeId, RoundId, RoundRecord, State};
 
 use super::Health;
@@ -188,12 +186,11 @@ pub(super) fn held_moves(health: &Health) -> Answers<HeldMoves<'_>> {
 #[cfg(test)]
 mod tests {
     use api::view::Alert;
-    use kernel::checks::failure::{CommonCause, Failure};
-    use kernel::members::QueueState;
-    use kernel::members::facts::LastSeen;
-    use kernel::policies::PolicyFailure;
-    use kernel::policies::interface::FaultKind;
-    use kernel::round::facts::RoundFacts;
+    use kernel::model::checks::{CommonCause, Failure};
+    use kernel::model::members::QueueState;
+    use kernel::model::members::facts::LastSeen;
+    use kernel::model::policies::{FaultKind, PolicyFailure};
+    use kernel::model::rounds::RoundFacts;
     use kernel::testing::{self, PolicyUpload};
     use kernel::{Command, LogIndex, Seat, Settings, Unready};
 

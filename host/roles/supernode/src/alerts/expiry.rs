@@ -1,7 +1,7 @@
 //! Alerts about a certificate or a token that expires soon. Each lasts beyond the end, until an operator has acted.
 
 use kernel::base::validity::Validity;
-use kernel::operator::names::NamedOperator;
+use kernel::model::access::NamedOperator;
 use net::listen::certificate::ServedCertificate;
 
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub(super) fn token(operator: &NamedOperator, now_ms: u64) -> Option<ExpiringTok
 mod tests {
     use api::view::AlertCode;
     use kernel::Digest;
-    use kernel::operator::names::OperatorRole;
+    use kernel::model::access::OperatorRole;
 
     use super::*;
     use crate::alerts::tracker::tests::{TestSuper, samples};

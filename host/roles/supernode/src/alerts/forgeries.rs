@@ -4,7 +4,7 @@
 //! request and records the super. Every super has a [`ForgeryStatus`], so that the metric shows 0 for an honest one.
 //! Only a [`Forger`] gets the alert.
 
-use kernel::signed_requests::forgery::Forgery;
+use kernel::model::access::Forgery;
 use kernel::{NodeId, State};
 
 /// Whether one super of the group has recently forged requests.

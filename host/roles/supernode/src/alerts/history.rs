@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use kernel::RoundId;
-use kernel::history_reach::{HistoryDemand, HistoryUsage, Reach};
+use kernel::replay::history_reach::{HistoryDemand, HistoryUsage, Reach};
 use parking_lot::Mutex;
 use store::{Store, StoreError};
 

@@ -1,7 +1,7 @@
 //! The series behind the alerts of a super.
 
-use kernel::policies::interface::Slot;
-use kernel::time::clock::OwnClock;
+use kernel::model::policies::Slot;
+use kernel::rules::time::clock::OwnClock;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use rest::metrics::{Label, Series};

@@ -1,6 +1,6 @@
 //! The alerts about the group of supers, and about this super's own part in it.
 
-use kernel::history_reach::Reach;
+use kernel::replay::history_reach::Reach;
 use notify::delivery::HookState;
 use raft::{DistantMember, Exclusion, Member};
 

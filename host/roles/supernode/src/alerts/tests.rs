@@ -7,26 +7,22 @@ use std::collections::BTreeMap;
 
 use api::view::AlertCode;
 use config::TlsFiles;
-use kernel::checks::pool::{OldCause, PoolPlace, Renewal};
-use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
-use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::history_reach::HistoryUsage;
-use kernel::members::HelloRejection;
-use kernel::operator::names::{NamedOperator, OperatorRole};
-use kernel::policies::FuelUse;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::collector::Collectors;
-use kernel::records::copies::{Copies, Holdings, StorageReport};
-use kernel::records::order::Batch;
-use kernel::records::record_set::RecordSet;
-use kernel::records::validators::Validator;
-use kernel::round::link::{Doubts, Path, PathState};
-use kernel::settlement::deductions::LargeDeductions;
-use kernel::signed_requests::forgery::Forgery;
-use kernel::supers::restore::report::RestoreReport;
-use kernel::time::Jump;
-use kernel::time::clock::OwnClock;
-use kernel::time::clock::{Clock, StateTime};
+use kernel::model::access::{Forgery, NamedOperator, OperatorRole};
+use kernel::model::checks::{
+    CheckColumns, CheckOutcome, CheckReport, CheckedRound, HostReason, OldCause, PoolPlace, Renewal, Verdict,
+};
+use kernel::model::members::HelloRejection;
+use kernel::model::policies::{Description, FuelUse};
+use kernel::model::records::{Batch, RecordSet, Validator};
+use kernel::model::restore::RestoreReport;
+use kernel::model::rounds::LargeDeductions;
+use kernel::model::time::Jump;
+use kernel::observe::rounds::link::{Doubts, Path, PathState};
+use kernel::replay::history_reach::HistoryUsage;
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::collector::Collectors;
+use kernel::rules::records::copies::{Copies, Holdings, StorageReport};
+use kernel::rules::time::clock::{Clock, OwnClock, StateTime};
 use kernel::{ClusterId, Digest, Genesis, LogIndex, Seat, Settings, Term, testing};
 use net::listen::certificate::Certificate;
 use notify::Kind;
@@ -440,7 +436,7 @@ impl Scene {
 
     /// The policy of the file compiles for more than half a minute after each start.
     fn file_alerts(&self) -> FileAlerts {
-        let description = kernel::policies::interface::Description::default();
+        let description = Description::default();
         let policy = testing::PolicyUpload::new(Slot::Ban, b"edited", description).digest();
         let waiting = |obstacle| Some(ProposalResult::Waiting(Waiting { slot: Slot::Ban, policy, obstacle }));
         let of_result = |result| FileAlerts::of_edit(&self.cluster.state, Some(b"edited"), result);

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::view::AlertCode;
-use kernel::records::copies::Copies;
-use kernel::records::validators::Validator;
-use kernel::time::clock::OwnClock;
+use kernel::model::records::Validator;
+use kernel::rules::records::copies::Copies;
+use kernel::rules::time::clock::OwnClock;
 use kernel::{NodeId, State, Term};
 
 use super::copies::CopiesHealth;

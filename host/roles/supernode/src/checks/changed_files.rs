@@ -8,9 +8,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::checks::files::{FileCounts, checked_files, count_files};
-use kernel::checks::report::CheckedRound;
-use kernel::checks::result::CheckOutcome;
+use kernel::model::checks::{CheckOutcome, CheckedRound};
+use kernel::observe::checks::files::{FileCounts, checked_files, count_files};
 use kernel::{Digest, Seat, State};
 
 use super::facts::{CheckProblem, FURTHER_FILES};

@@ -1,8 +1,7 @@
 //! The facts of each problem of the checks. A `name` is the display name of a super.
 
 use api::view::{AlertCode, OldPoolView};
-use kernel::checks::CheckMode;
-use kernel::checks::result::{CheckOutcome, Verdict};
+use kernel::model::checks::{CheckMode, CheckOutcome, Verdict};
 
 /// What the alert is about that the changed files share if they are too many.
 pub(super) const FURTHER_FILES: &str = "further files";

@@ -5,13 +5,11 @@
 use std::collections::BTreeMap;
 
 use api::view::{AlertCode, OldPoolView};
-use kernel::checks::CheckMode;
-use kernel::checks::files::changed_file;
-use kernel::checks::report::{CheckColumns, CheckReport, CheckedRound};
-use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::members::Member;
-use kernel::policies::interface::Slot;
-use kernel::round::blame::ExcuseKind;
+use kernel::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, CheckedRound, HostReason, Verdict};
+use kernel::model::members::Member;
+use kernel::model::policies::Slot;
+use kernel::model::rounds::ExcuseKind;
+use kernel::observe::checks::files::changed_file;
 use kernel::{LogIndex, RoundId, Seat, State};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

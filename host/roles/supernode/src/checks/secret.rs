@@ -1,7 +1,7 @@
 //! Loads this super's secret for checks, and examines how a new check uses it.
 
 use config::{Config, SecretFileError, read_secret};
-use kernel::checks::secret::PLACEHOLDER;
+use kernel::observe::checks::secret::PLACEHOLDER;
 use policy::PreparedPolicy;
 
 use super::Checker;

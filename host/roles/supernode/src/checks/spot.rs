@@ -1,4 +1,4 @@
-//! Carries out [spot checks](kernel::checks::spot): the leader those that are due, and any super those on request.
+//! Carries out [spot checks](kernel::rules::checks::spot): the leader those that are due, and any super those on request.
 //!
 //! A batch is a short walk of the engine, so it is graded exactly like the checks of a round.
 
@@ -9,20 +9,20 @@ use std::time::{Duration, Instant};
 use api::view::{CheckView, name_of};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use kernel::checks::result::HostReason;
-use kernel::checks::service::{Endpoint, Host};
-use kernel::checks::spot::{SPOT_BATCH, SpotChecks, SpotResult};
-use kernel::checks::target::Targets;
-use kernel::checks::walk::CheckWalk;
-use kernel::round::OpenRound;
-use kernel::round::observer::RoundChecks as _;
+use kernel::model::checks::{Endpoint, Host, HostReason, SpotChecks, SpotResult};
+use kernel::model::rounds::OpenRound;
+use kernel::observe::checks::target::Targets;
+use kernel::observe::checks::walk::CheckWalk;
+use kernel::observe::rounds::observer::RoundChecks as _;
+use kernel::rules::checks::spot::SPOT_BATCH;
 use kernel::{Command, NodeId, Reply, State};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-pub use super::rate_limit::OverLimit;
 use super::{Checker, Job};
 use crate::group::GroupError;
+
+pub use super::rate_limit::OverLimit;
 
 /// Time between the starts of two checks of a batch, µs. 10,000 new rows take 40 s.
 const SPACING_US: u64 = 4_000;

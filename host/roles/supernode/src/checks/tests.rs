@@ -5,13 +5,12 @@ use std::net::Ipv4Addr;
 use std::sync::mpsc;
 use std::time::Duration;
 
-use kernel::checks::exchange::{Reply, Request, Seed, Transport};
-use kernel::checks::filter::Network;
-use kernel::checks::report::PartialChecks;
-use kernel::checks::result::{CheckOutcome, HostReason, Verdict};
-use kernel::checks::service::Service;
-use kernel::checks::walk::CheckPlan;
-use kernel::policies::interface::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
+use kernel::model::checks::{
+    CheckOutcome, HostReason, PartialChecks, Reply, Request, Seed, Service, Transport, Verdict,
+};
+use kernel::model::policies::{Call, Description, Evaluation, Fault, FaultKind, Judgement, Reward};
+use kernel::observe::checks::filter::Network;
+use kernel::observe::checks::walk::CheckPlan;
 use kernel::{Command, Join, Settings};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;

@@ -4,12 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::checks::exchange::{Seed, Transport};
-use kernel::checks::filter::Filter;
-use kernel::checks::result::{CheckResult, HostReason, Verdict};
-use kernel::checks::service::{Endpoint, Host, Service, text_with_address};
-use kernel::checks::visit::Conclusion;
-use kernel::policies::interface::{Policy as _, Slot};
+use kernel::model::checks::service::text_with_address;
+use kernel::model::checks::{CheckResult, Conclusion, Endpoint, Host, HostReason, Seed, Service, Transport, Verdict};
+use kernel::model::policies::{Policy as _, Slot};
+use kernel::observe::checks::filter::Filter;
 use kernel::{Ip, NodeId};
 use parking_lot::Mutex;
 use policy::PreparedPolicy;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use config::{PeerAddress, parse_address};
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, Stream, StreamExt as _};
-use kernel::supers::restore::lineage::Lineage;
+use kernel::restore::lineage::Lineage;
 use kernel::{NodeId, State};
 use net::joining::client::{Description, SetupClient};
 use net::keys::NodeKey;

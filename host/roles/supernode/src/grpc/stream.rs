@@ -14,9 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use futures_util::stream::{self, BoxStream, StreamExt as _};
+use futures_util::stream;
+use futures_util::stream::{BoxStream, StreamExt as _};
 use kernel::NodeId;
-use kernel::members::HelloRejection;
+use kernel::model::members::HelloRejection;
 use net::grpc::Peer;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;

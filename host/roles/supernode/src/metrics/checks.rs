@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::checks::report::CheckColumns;
-use kernel::checks::result::{CheckOutcome, HostReason};
+use kernel::model::checks::{CheckColumns, CheckOutcome, HostReason};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

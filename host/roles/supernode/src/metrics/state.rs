@@ -1,7 +1,7 @@
 //! The series that follow from the cluster's state.
 
 use api::view::{HealthState, MemberSummary, NodeState};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, Standing, State};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;

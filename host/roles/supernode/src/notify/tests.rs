@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use api::view::{NodeDetail, NodeObservation};
-use kernel::members::owner::OwnerAction;
+use kernel::model::members::OwnerAction;
 use kernel::{Command, Leave, Operation, Settings};
 use notify::condition::Condition;
 use notify::delivery::{FailureKind, Message, Notifier};

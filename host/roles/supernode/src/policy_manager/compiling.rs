@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use kernel::policies::SlotRow;
-use kernel::policies::interface::Slot;
-use kernel::policies::upload::is_large;
+use kernel::model::policies::{Slot, SlotRow};
+use kernel::rules::policies::upload::is_large;
 use kernel::{ClusterEvent, Command, Digest, Seat, State, Unready};
 use local::retry::doubled;
 use policy::{Environment, LoadError, Loader, admit_for_cluster, compiles_quickly};

@@ -1,6 +1,6 @@
 //! Reports this super's config file to the cluster, and applies the edits that the cluster finds in it.
 //!
-//! The rule is [`kernel::operator::config_file`]. A start, a reload and a task all run the same steps, and each step does
+//! The rule is [`kernel::operator::config_file`](kernel::rules::settings::config_file). A start, a reload and a task all run the same steps, and each step does
 //! only what the state still lacks. So waiting adds nothing to the log, and a restart loses no edit.
 
 use std::collections::BTreeMap;
@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use api::text::{set_command, stage_command};
 use config::{Component, Config, PolicySource};
-use kernel::operator::config_file::{FileEntry, FileKey, FileReading, FileValue};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
+use kernel::model::settings::config_file::{FileEntry, FileKey, FileReading, FileValue};
 use kernel::{AuthMethod, Command, Digest, FeatureLevel, Operation, RaiseLevel, State};
 use parking_lot::MutexGuard;
 use server::NotLoaded;

@@ -1,8 +1,8 @@
 //! Keeps a check with a credential out of the log, which would publish it for good.
 
-use kernel::checks::exposure::Credential;
-use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::interface::{LimitSettings, Slot};
+use kernel::model::policies::{LimitSettings, Slot};
+use kernel::observe::checks::exposure::Credential;
+use kernel::observe::checks::secret::PLACEHOLDER;
 use policy::{Admitted, Finding};
 
 use super::{PolicyError, PolicyManager, sample_request};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use kernel::operator::config_file::{FileKey, FileValue, Hold, UnappliedEdit};
-use kernel::policies::approval::ApprovalError;
-use kernel::policies::interface::Slot;
+use kernel::model::approvals::ApprovalError;
+use kernel::model::policies::Slot;
+use kernel::model::settings::config_file::{FileKey, FileValue};
+use kernel::rules::settings::config_file::{Hold, UnappliedEdit};
 use kernel::{NodeId, Rejection, State};
 use server::NotLoaded;
 
@@ -228,7 +229,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use config::{Component, PolicySource};
-    use kernel::operator::config_file::{FileEntry, FileReading};
+    use kernel::model::settings::config_file::{FileEntry, FileReading};
     use kernel::{AuthMethod, LogIndex, Operation, testing};
 
     use super::super::config_file::FilePolicy;

@@ -5,15 +5,13 @@ use std::time::{Duration, Instant};
 
 use config::{Component, PolicySource, builtin};
 use kernel::base::limits::COMPONENT_BYTES;
-use kernel::checks::exchange::{self, Request, Seed};
-use kernel::policies::interface::{LimitSettings, Slot};
-use kernel::policies::memory::handover::Handover;
-use kernel::policies::memory::schema::MemorySchema;
-use kernel::policies::upload::is_large;
+use kernel::model::checks::{Request, Seed, exchange};
+use kernel::model::policies::{LimitSettings, MemorySchema, Slot};
+use kernel::rules::policies::memory::handover::Handover;
+use kernel::rules::policies::upload::is_large;
 use kernel::{AuthMethod, Author, Command, Digest, Feature, Rejection, Removed, Reply, RoundId, Stage};
 use net::cluster_time::system_time_ms;
-use policy::PreparedPolicy;
-use policy::{Admitted, Findings, admit_for_cluster};
+use policy::{Admitted, Findings, PreparedPolicy, admit_for_cluster};
 
 use super::pending::{PendingChange, RETRY_INTERVAL};
 use super::{Obstacle, PolicyError, PolicyManager, Waiting, ignore_retryable};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kernel::base::limits::CHUNK_BYTES;
-use kernel::policies::upload::is_large;
+use kernel::rules::policies::upload::is_large;
 use kernel::{Chunk, Command, Digest, Rejection, Reply};
 
 use super::staging::unexpected_reply;

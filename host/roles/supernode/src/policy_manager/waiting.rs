@@ -6,8 +6,8 @@ use api::action::ActionKind::{ApprovePolicy, ConfirmConcerns, ListPolicies};
 use api::action::Hint;
 use api::hint;
 use api::view::PolicyConcern;
-use kernel::policies::approval::ApprovalError;
-use kernel::policies::interface::Slot;
+use kernel::model::approvals::ApprovalError;
+use kernel::model::policies::Slot;
 use kernel::{Digest, Rejection, State};
 
 /// A policy that the cluster does not accept yet.

@@ -22,23 +22,16 @@ use api::action::Hint;
 use api::directory::same_cluster;
 use api::hint;
 use api::view::lost_history_hint;
-pub(crate) use disk::DiskReport;
-use first_hellos::FirstHellos;
-use kernel::policies::interface::Slot;
-use kernel::records::attempts::{LostAttempts, RenewAttempt};
-use kernel::records::collector::{Attached, CollectorStep, Collectors};
-use kernel::records::validators::{Evidence, PolicyReadiness, ValidatorConnected};
+use kernel::model::policies::Slot;
+use kernel::model::records::{Evidence, PolicyReadiness, RenewAttempt, ValidatorConnected};
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::collector::{Attached, CollectorStep, Collectors};
 use kernel::{ClusterEvent, Command, Digest, FeatureLevel, NodeId, Rejection};
 use parking_lot::Mutex;
 use rest::bus::Events;
-pub use storage::SelfChecks;
-use storage::ValidatorStorage;
-use stream::{SentState, SharedBatches, ValidatorStream};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
-use twins::Replacements;
-pub use wire::bulletin::CollectorFailure;
 use wire::records::{FromValidator, ToValidator, UnsealedBatch, ValidatorHello};
 use wire::rejection::{RecordRejection, RejectionCode};
 
@@ -46,6 +39,14 @@ use crate::bulletins::Bulletins;
 use crate::group::Group;
 use crate::metrics::SuperMetrics;
 use crate::other_cluster::OtherCluster;
+use first_hellos::FirstHellos;
+use storage::ValidatorStorage;
+use stream::{SentState, SharedBatches, ValidatorStream};
+use twins::Replacements;
+
+pub(crate) use disk::DiskReport;
+pub use storage::SelfChecks;
+pub use wire::bulletin::CollectorFailure;
 
 /// Maximum number of messages that wait for one validator. It is enough for all batches in progress, their collector
 /// assignments and some seals. A validator that exceeds it is disconnected, and receives everything again when it

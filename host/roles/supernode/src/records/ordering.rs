@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use api::header::{self, BadRecord};
 use api::problem::Problem;
-use kernel::records::order::{Order, OrderResult, SubmittedRecord};
-use kernel::records::record::{Forward, ForwardError};
+use kernel::model::records::{Forward, ForwardError, Order, OrderResult, SubmittedRecord};
 use kernel::{Command, NodeId, Rejection, Reply};
 use local::batching::{BatchLimits, Batcher};
 use tokio::sync::{Semaphore, mpsc, oneshot};

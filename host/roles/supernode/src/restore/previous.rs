@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use config::PeerAddress;
-use kernel::records::set_limits::SetId;
-use kernel::supers::restore::plan::SurvivingFiles;
+use kernel::model::records::SetId;
+use kernel::restore::plan::SurvivingFiles;
 use kernel::{Entry, State};
 use local::files::{LOG_FILE, STATE_FILE};
 use store::{Backup, Exclusion, SpoolLocation, StoppedSuper};

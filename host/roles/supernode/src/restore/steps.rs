@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use api::view::RestoreStatus;
 use config::Config;
-use kernel::points::payout::Payout;
-use kernel::records::set_limits::SetId;
-use kernel::supers::restore::contents::Contents;
-use kernel::supers::restore::plan::SurvivingFiles;
-use kernel::supers::restore::recovery::Recovery;
+use kernel::model::points::Payout;
+use kernel::model::records::SetId;
+use kernel::model::restore::Recovery;
+use kernel::restore::contents::Contents;
+use kernel::restore::plan::SurvivingFiles;
 use kernel::{AuthMethod, Command, Entry, FeatureLevel, Genesis, LogIndex, Operate, Operation, Restore, State, Super};
 use local::files::STATE_FILE;
 use store::Backup;

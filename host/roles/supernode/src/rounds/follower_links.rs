@@ -239,11 +239,11 @@ impl FollowerLinks {
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::warning::{Warning, WarningCause};
     use std::task::{Context, Waker};
 
     use futures_util::FutureExt as _;
-    use kernel::round::Presence;
+    use kernel::model::members::{Warning, WarningCause};
+    use kernel::model::rounds::Presence;
     use kernel::{MemberStatus, Points, RoundId, Standing};
 
     use super::*;

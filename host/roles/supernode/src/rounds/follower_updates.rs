@@ -6,11 +6,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use api::view::StateView;
-use kernel::checks::CheckMode;
-use kernel::checks::report::CheckedRound;
-use kernel::members::HelloRejection;
-use kernel::members::warning::Warning;
-use kernel::members::welcome::WelcomeContent;
+use kernel::model::checks::{CheckMode, CheckedRound};
+use kernel::model::members::{HelloRejection, Warning};
+use kernel::rules::rounds::welcome::WelcomeContent;
 use kernel::{NodeId, RoundId, State};
 use net::cluster_time::system_time_ms;
 use wire::message::{FollowerStatus, ToFollower, Welcome};

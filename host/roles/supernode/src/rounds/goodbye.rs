@@ -1,6 +1,6 @@
 //! Commits the goodbye of a follower, and answers it. Without an answer, the follower retries, also at other supers.
 
-use kernel::members::goodbye::GoodbyeAnswer;
+use kernel::rules::members::goodbye::GoodbyeAnswer;
 use kernel::{Command, Leave, NodeId};
 use wire::message::ToFollower;
 

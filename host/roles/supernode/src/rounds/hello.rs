@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use kernel::members::reception::{Arrival, HelloAnswer, Intent, SuperLoad, WAITING_HELLOS, hello_wait_us};
-use kernel::members::{Hello, HelloRejection};
+use kernel::model::members::{Hello, HelloRejection, Intent};
+use kernel::rules::members::reception::{Arrival, HelloAnswer, SuperLoad, WAITING_HELLOS, hello_wait_us};
 use kernel::{Command, NodeId, Rejection, Reply};
 use net::cluster_time::system_time_ms;
 use wire::message::Role;

@@ -15,7 +15,7 @@
 //! The leader waits for the reports of all supers, but at most one interval plus the ping timeout from the opening.
 //! After that, the leader merges the reports that have arrived.
 //!
-//! [`kernel::round::leader`] decides when each step is due. Policies run on their own thread, because a call may take
+//! [`kernel::round::leader`](kernel::observe::rounds::leader) decides when each step is due. Policies run on their own thread, because a call may take
 //! up to its time limit. Meanwhile, the loop continues with the next round.
 //!
 //! Invariant: no round is skipped. A settlement that was rejected, or could not be proposed, is retried with the
@@ -26,14 +26,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use compiler::policy_log::log;
-use kernel::machine::divergence::Comparison;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
-use kernel::round::SignedPartialReport;
-use kernel::round::leader::{LeaderRounds, LeaderStep, MergeInput};
-use kernel::round::merge::PartialError;
-use kernel::round::opening::needed_policies;
-use kernel::time::clock::Stamp;
+use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
+use kernel::model::rounds::SignedPartialReport;
+use kernel::observe::rounds::leader::{LeaderRounds, LeaderStep, MergeInput};
+use kernel::observe::rounds::merge::PartialError;
+use kernel::observe::rounds::opening::needed_policies;
+use kernel::rules::group::divergence::Comparison;
+use kernel::rules::rounds::calls::DecisionInputs;
+use kernel::rules::time::clock::Stamp;
 use kernel::{Command, Digest, NodeId, RaiseLevel, Rejection, Reply, RoundId, Settle, State};
 use policy::{PreparedPolicy, Purpose};
 use rest::bus::Events;

@@ -1,4 +1,4 @@
-//! The alert about this super's own [link](kernel::round::link). It follows from this super's walks, because the settled
+//! The alert about this super's own [link](kernel::observe::rounds::link). It follows from this super's walks, because the settled
 //! rounds do not show a bad link while other supers reach the nodes.
 //!
 //! Followers leave a super that they cannot reach, which then has nothing more to doubt. So a round without any node does
@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::round::link::{Doubts, Path, PathState};
+use kernel::observe::rounds::link::{Doubts, Path, PathState};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 

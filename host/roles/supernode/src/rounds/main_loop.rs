@@ -17,16 +17,16 @@
 //! disk. A slow disk thus delays the loop. Pings during such a delay are void, so they cause no strikes.
 //!
 //! Invariant: this file makes no decisions. The observer decides when to ping each member, and what an answer counts for.
-//! [`kernel::members`] decides which nodes may attach. [`leader`](super::leader) contains the work of the leader.
+//! [`kernel::members`](kernel::model::members) decides which nodes may attach. [`leader`](super::leader) contains the work of the leader.
 
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt as _;
-use kernel::members::goodbye::GoodbyeAnswer;
-use kernel::members::welcome::WelcomeContent;
-use kernel::round::observer::Observer;
+use kernel::observe::rounds::observer::Observer;
+use kernel::rules::members::goodbye::GoodbyeAnswer;
+use kernel::rules::rounds::welcome::WelcomeContent;
 use kernel::{ClusterEvent, Command, NodeId, Rejection, Reply, RoundId};
 use local::tasks::Tasks;
 use net::keys::NodeKey;
@@ -50,14 +50,13 @@ use crate::records::hub::Hub;
 use crate::refused_members::RefusedMembers;
 use crate::rounds::link_watch::LinkWatch;
 use crate::rounds::load_watch::LoadWatch;
+use changes::{Wakeup, WakeupSources};
 
 mod changes;
 mod messages;
 mod streams;
 #[cfg(test)]
 mod tests;
-
-use changes::{Wakeup, WakeupSources};
 
 /// Maximum number of followers' messages that the loop reads before it checks deadlines again. Without this limit, a
 /// flood of messages would block all other work.

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kernel::checks::report::PartialChecks;
-use kernel::checks::walk::CheckPlan;
-use kernel::round::OpenRound;
-use kernel::round::guard::is_lagging;
-use kernel::round::link::Doubts;
-use kernel::round::observer::{Action, FinishedWalk, Machine, Observer};
+use kernel::model::checks::PartialChecks;
+use kernel::model::rounds::OpenRound;
+use kernel::observe::checks::walk::CheckPlan;
+use kernel::observe::rounds::guard::is_lagging;
+use kernel::observe::rounds::link::Doubts;
+use kernel::observe::rounds::observer::{Action, FinishedWalk, Machine, Observer};
 use kernel::{Ip, NodeId, State};
 use local::tasks::Tasks;
 use net::listen::Gate;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kernel::NodeId;
-use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::model::rounds::{OpenRound, SignedPartialReport};
 use parking_lot::Mutex;
 use raft::{Connector, Lane};
 use store::Replica;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kernel::NodeId;
-use kernel::round::{OpenRound, SignedPartialReport};
+use kernel::model::rounds::{OpenRound, SignedPartialReport};
 
 use crate::mailbox::RoundMessage;
 use crate::rounds::main_loop::Supernode;

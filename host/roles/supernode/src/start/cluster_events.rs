@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use api::text::capture_hint;
 use api::view::{cause_names, name_of};
-use kernel::policies::interface::Slot;
-use kernel::records::fee::RecordFee;
+use kernel::model::policies::Slot;
+use kernel::rules::records::fee::RecordFee;
 use kernel::{AuthMethod, ChangeSubject, ClusterEvent, Digest, RoundRecord, State};
 use rest::bus::Events;
 use tokio::sync::broadcast::error::RecvError;

@@ -8,19 +8,18 @@ use std::time::Duration;
 use anyhow::bail;
 use config::Config;
 use kernel::State;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use local::tasks::Tasks;
 use rest::Context;
 use rest::bus::Events;
 use server::{Base, Node};
 
 use super::replica::Replica;
-use crate::SuperPart;
-use crate::addresses;
 use crate::group::Group;
 use crate::policy_manager::{Obstacle, ProposalResult, ReloadResult, Waiting};
 use crate::rounds::main_loop::Supernode;
 use crate::shadow::{self, ShadowRunner};
+use crate::{SuperPart, addresses};
 
 /// How often a new cluster tries again to activate its policies, before its rounds begin without them.
 const FOUNDER_RETRIES: u32 = 10;

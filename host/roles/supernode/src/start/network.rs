@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use config::{PeerAddress, parse_address};
-use kernel::supers::permits::TrustedRole;
+use kernel::model::access::TrustedRole;
 use kernel::{NodeId, State, Super};
 use local::tasks::{infallible, run_until};
 use net::dial::Dialer;

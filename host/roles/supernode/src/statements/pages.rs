@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 
 use kernel::base::cbor::Codec as _;
-use kernel::records::outline::OrderOutline;
+use kernel::rules::records::outline::OrderOutline;
 use kernel::{Command, LogIndex, RoundId};
 use store::{Store, StoreError, unpack_command};
 use wire::pb;
@@ -102,8 +102,7 @@ fn replace_with_outline(stored: &mut pb::StoredRow) -> Result<(), StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::order::{Order, SubmittedRecord};
-    use kernel::records::record::Record;
+    use kernel::model::records::{Order, Record, SubmittedRecord};
     use kernel::{Digest, NodeId, Settings};
     use store::Disk;
 

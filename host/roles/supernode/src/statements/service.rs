@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::view::lost_history_hint;
-use kernel::supers::restore::hold::ValidatorAhead;
+use kernel::model::restore::ValidatorAhead;
 use kernel::{Command, LogIndex, NodeId, Reply, RoundId, State};
 use net::grpc::Peer;
 use store::{Store, StoreError};

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
 use kernel::{LogIndex, NodeId};
 use records::feed::{PAGE_BATCHES, PAGE_BYTES};
 use tokio::sync::mpsc;

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use api::header;
 use api::view::lost_history_hint;
 use compiler::policy_log::log;
-use kernel::policies::interface::{Fault, Policy, Slot};
-use kernel::records::certificate::leaves;
-use kernel::records::order::{Batch, BatchContents};
-use kernel::records::review::{Review, evaluate_batch, verdicts};
-use kernel::records::tree;
+use kernel::model::policies::{Fault, Policy, Slot};
+use kernel::model::records::certificate::leaves;
+use kernel::model::records::review::{POLICY_FAULT, evaluate_batch, verdicts};
+use kernel::model::records::{Batch, BatchContents, Review, tree};
 use kernel::{ClusterId, Digest};
 use policy::{LoadStatus, PreparedPolicy};
 use store::SignPermission;
@@ -194,7 +193,7 @@ impl Signer {
         if self.inner.faults.has_small_stack.load(std::sync::atomic::Ordering::Relaxed) {
             for (code, _) in codes.iter_mut().zip(review.records).filter(|(_, record)| record.body.starts_with(b"deep"))
             {
-                *code = kernel::records::review::POLICY_FAULT;
+                *code = POLICY_FAULT;
             }
         }
 

@@ -6,11 +6,8 @@ use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use kernel::base::envelope::{ATTESTATION_TYPE, TIME_TYPE};
-use kernel::records::certificate::Attestation;
-use kernel::records::order::Batch;
-use kernel::records::seal::Seal;
-use kernel::records::times::{SignedTime, SignedTimes};
-use kernel::records::validators::least_quorum;
+use kernel::model::records::validators::least_quorum;
+use kernel::model::records::{Attestation, Batch, Seal, SignedTime, SignedTimes};
 use kernel::{Digest, NodeId, Signature};
 use net::call::CallError;
 use net::cluster_time::system_time_ms;

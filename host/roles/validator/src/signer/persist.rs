@@ -4,12 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kernel::records::certificate::Certificate;
-use kernel::records::order::{Batch, BatchContents};
-use kernel::records::seal::StoredSeal;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::validators::least_quorum;
-use kernel::records::witness::VerifiedSignatures;
+use kernel::model::records::validators::least_quorum;
+use kernel::model::records::{Batch, BatchContents, Certificate, SealedBatch, StoredSeal, VerifiedSignatures};
 use kernel::{Digest, NodeId};
 use records::feed::SealedFeed;
 use store::{KEEP_SIGNED_ROOTS, PendingBatch, Records, SealResult, SignPermission, StoreError};

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kernel::Digest;
-use kernel::policies::interface::LogLine;
-use kernel::records::review::{EvaluatedBatch, POLICY_FAULT_REASON};
+use kernel::model::policies::LogLine;
+use kernel::model::records::EvaluatedBatch;
+use kernel::model::records::review::POLICY_FAULT_REASON;
 
 const PERIOD: Duration = Duration::from_secs(60);
 /// Lines of one [`Kind`] in a period.
@@ -76,8 +77,9 @@ impl LogLimiter {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::interface::{Fault, FaultKind};
-    use kernel::records::review::{POLICY_FAULT, RecordFault};
+    use kernel::model::policies::{Fault, FaultKind};
+    use kernel::model::records::RecordFault;
+    use kernel::model::records::review::POLICY_FAULT;
 
     use super::*;
 

@@ -4,9 +4,8 @@ use std::sync::Weak;
 
 use kernel::Command;
 use kernel::base::cbor::Codec as _;
-use kernel::records::outline::OrderOutline;
-use kernel::records::record::Record;
-use kernel::records::sealed_batch::SealedRecord;
+use kernel::model::records::{Record, SealedRecord};
+use kernel::rules::records::outline::OrderOutline;
 use store::{Records, StoreError, unpack_command};
 use wire::pb;
 use wire::statements::read_row;
@@ -51,7 +50,7 @@ impl OwnRecords {
 mod tests {
     use std::sync::Arc;
 
-    use kernel::records::order::{BatchContents, Order, SubmittedRecord};
+    use kernel::model::records::{BatchContents, Order, SubmittedRecord};
     use kernel::{Digest, Genesis, NodeId};
     use store::Disk;
 

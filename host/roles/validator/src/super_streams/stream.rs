@@ -17,10 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use config::PeerAddress;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::certificate::Certificate;
-use kernel::records::copies::Holdings;
-use kernel::records::order::Batch;
+use kernel::model::records::{Batch, Certificate};
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::copies::Holdings;
 use kernel::{FeatureLevel, LogIndex, NodeId};
 use net::call::CallError;
 use net::dial::host_port;

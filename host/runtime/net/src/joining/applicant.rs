@@ -7,7 +7,7 @@ use std::time::Duration;
 use config::{Config, PeerAddress};
 use futures_util::future::{BoxFuture, join_all};
 use kernel::NodeId;
-use kernel::supers::permits::{Applicant, TrustedRole};
+use kernel::model::access::{Applicant, TrustedRole};
 use local::retry::RetryDelay;
 use tokio::time::sleep;
 use wire::pb;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use config::{PeerAddress, parse_address, parse_public_url};
 use futures_util::future::BoxFuture;
-use kernel::checks::service::Service;
-use kernel::members::admission::AdmissionError;
-use kernel::supers::permits::{Applicant, TrustedRole};
-use kernel::supers::restore::branches::LogEnd;
+use kernel::model::access::{Applicant, TrustedRole};
+use kernel::model::checks::Service;
+use kernel::model::members::AdmissionError;
+use kernel::restore::branches::LogEnd;
 use kernel::{ClusterId, Digest, Genesis, LogIndex, NodeId, Term, VersionRange};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};

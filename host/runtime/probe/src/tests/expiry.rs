@@ -1,4 +1,4 @@
-use kernel::checks::certificate::CertificateKind;
+use kernel::model::checks::CertificateKind;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};

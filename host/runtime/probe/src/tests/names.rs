@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, mpsc};
 
 use futures_util::FutureExt as _;
-use kernel::checks::filter::Network;
+use kernel::observe::checks::filter::Network;
 
 use super::*;
 use crate::resolver::{MAX_LOOKUPS, lookups_within};

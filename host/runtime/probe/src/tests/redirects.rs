@@ -1,7 +1,7 @@
 //! Checks with several requests. `kernel::checks::hop` has the tests of the rules.
 
-use kernel::checks::filter::Network;
-use kernel::checks::hop::NotFollowed;
+use kernel::model::checks::NotFollowed;
+use kernel::observe::checks::filter::Network;
 
 use super::*;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use api::problem::Problem;
 use kernel::LogIndex;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use rest::capacity::blocking;
 use rest::store_failed;
 use store::StoreError;
@@ -79,7 +79,7 @@ fn read_reach(sync: &RecordSync, last: Option<u64>) -> Result<(Reach, Option<u64
 mod tests {
     use std::sync::Arc;
 
-    use kernel::records::filter::RecordFilter;
+    use kernel::rules::records::filter::RecordFilter;
     use rest::capacity::Reservation;
     use rest::records::{InIncarnation, PageRequest};
     use store::{Disk, Seek};

@@ -2,7 +2,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kernel::NodeId;
-use kernel::records::record::Record;
+use kernel::model::records::Record;
 use rest::capacity::Capacity;
 use store::Disk;
 

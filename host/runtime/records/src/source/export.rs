@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use api::problem::Problem;
 use kernel::LogIndex;
-use kernel::records::export::{Inventory, Omissions};
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
+use kernel::rules::records::export::{Inventory, Omissions};
 use rest::watch::{Page, Remark, Start};
 use store::StoreError;
 use tokio::sync::watch;

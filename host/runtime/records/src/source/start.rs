@@ -1,7 +1,7 @@
 //! Finds where a stream starts for a client's position. In doubt, a stream repeats records rather than skip any.
 
 use kernel::Genesis;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 use rest::records::InIncarnation;
 use rest::watch::{After, BEFORE_SEALS, RecordPosition, Start, end_of_batch};
 use store::StoreError;

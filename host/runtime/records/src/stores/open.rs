@@ -126,7 +126,7 @@ fn open(folder: &Path, file: &Path, genesis: Genesis) -> Result<Records, StoreEr
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::attempts::LostAttempts;
+    use kernel::rules::records::attempts::LostAttempts;
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use kernel::Digest;
-use kernel::records::absence::{Absence, Unsearched};
-use kernel::records::validators::least_quorum;
+use kernel::model::records::validators::least_quorum;
+use kernel::rules::records::absence::{Absence, Unsearched};
 use store::StoreError;
 use wire::records::{Fetched, RecordWithProof};
 

@@ -3,7 +3,7 @@
 
 use config::PeerAddress;
 use kernel::LogIndex;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 
 use super::stream::StreamError;
 use super::{AcceptError, RecordSync};

@@ -1,7 +1,7 @@
 //! Completes a batch that this validator signed before a restore, and whose seal never arrived.
 
 use futures_util::future::BoxFuture;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 
 use super::{AcceptError, RecordSync};
 

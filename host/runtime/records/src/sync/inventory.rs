@@ -4,9 +4,9 @@
 use api::directory::Directory;
 use api::view::RecordRange;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use kernel::records::export::Inventory;
-use kernel::records::record_set::RecordSet;
-use kernel::records::validators::least_quorum;
+use kernel::model::records::RecordSet;
+use kernel::model::records::validators::least_quorum;
+use kernel::rules::records::export::Inventory;
 use store::StoreError;
 
 use super::RecordSync;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::future::join_all;
-use kernel::records::copies::{Holdings, WithdrawnClaims};
-use kernel::records::record_set::RecordSet;
-use kernel::records::retention::deleted_by_all;
+use kernel::model::records::RecordSet;
+use kernel::rules::records::copies::{Holdings, WithdrawnClaims};
+use kernel::rules::records::retention::deleted_by_all;
 use local::retry::RetryDelay;
 use store::StoreError;
 use tokio::time::{Instant, sleep, sleep_until};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use config::PeerAddress;
 use futures_util::FutureExt as _;
-use kernel::records::budget::WRITE_BYTES;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
+use kernel::rules::records::budget::WRITE_BYTES;
 use kernel::{LogIndex, NodeId};
 use local::retry::RetryDelay;
 use net::call::CallError;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kernel::Genesis;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 use local::retry::RetryDelay;
 use store::StoreError;
 use tokio::time::sleep;

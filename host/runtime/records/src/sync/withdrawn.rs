@@ -7,10 +7,8 @@ use std::time::Duration;
 
 use api::directory::{Directory, KnownSet};
 use kernel::Genesis;
-use kernel::records::certificate::Attestation;
-use kernel::records::copies::Holdings;
-use kernel::records::record_set::RecordSet;
-use kernel::records::tenure::{Span, Tenure};
+use kernel::model::records::{Attestation, RecordSet, Span, Tenure};
+use kernel::rules::records::copies::Holdings;
 use tokio::time::timeout;
 
 use super::{AcceptError, RecordSync};
@@ -125,7 +123,7 @@ fn has_reinstated(before: &WithdrawnSets, now: &WithdrawnSets) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::sealed_batch::SealedBatch;
+    use kernel::model::records::SealedBatch;
     use store::Disk;
 
     use super::*;

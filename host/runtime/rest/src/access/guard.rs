@@ -13,7 +13,7 @@ use axum::response::Response;
 use config::Role;
 use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use kernel::Digest;
-use kernel::operator::names::{OperatorError, OperatorRole};
+use kernel::model::access::{OperatorError, OperatorRole};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Caller, OperatorAuth, Right};

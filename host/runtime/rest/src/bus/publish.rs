@@ -5,13 +5,12 @@ use api::events::{
     ClaimEvent, ClockEvent, EventKind, LeaderEvent, OwnRoundEvent, PayoutEvent, PolicyEvent, RecordEvent, ShadowEvent,
     SuspectEvent, WarningEvent,
 };
-use api::hint;
 use api::kinds::RecordEventKind;
 use api::text::capture_hint;
 use api::typed::Typed;
-use api::view;
-use kernel::policies::interface::Slot;
-use kernel::records::order::Batch;
+use api::{hint, view};
+use kernel::model::policies::Slot;
+use kernel::model::records::Batch;
 use kernel::replay::shadow::RoundDifference;
 use kernel::{
     ChangeLogEntry, ChangeSubject, ClusterEvent, Digest, Move, NodeId, PolicyEventKind, RoundId, Standing, State,

@@ -3,7 +3,7 @@
 use api::events::RecordsLaggedEvent;
 use api::view::RecordRange;
 use kernel::base::format::pluralize;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
 
 use super::RecordPosition;
 

@@ -7,7 +7,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use kernel::base::limits::LARGE_JUMP_MS;
-use kernel::time::clock::{OwnClock, Reading, Stamp, StateTime};
+use kernel::rules::time::clock::{OwnClock, Reading, Stamp, StateTime};
 use kernel::{Command, State};
 use store::Replica;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use std::{io, mem};
 
-use kernel::operator::properties::Size;
+use kernel::model::operation_properties::Size;
 use kernel::{Command, LogIndex, Outcome, Rejection, Reply, RowWrite, SharedRows, State};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder};

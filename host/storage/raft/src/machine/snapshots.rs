@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kernel::machine::divergence::StateCheck;
+use kernel::rules::group::divergence::StateCheck;
 use openraft::RaftSnapshotBuilder;
 use store::Spool;
 

@@ -11,7 +11,11 @@ use store::{Exclusion, LogEntry, Payload};
 use wire::GroupError;
 use wire::raft::{ChangeRequest, FORWARD_COMMANDS, MembershipChange, NAME_BYTES, RefusalCode};
 
-use super::calls::*;
+use super::calls::{
+    ChangeResult, DETAIL_BYTES, LeaderAnswer, read_change, read_change_answer, read_forward, read_forward_answer,
+    read_index_answer, read_offer, read_offer_answer, read_removal, write_change, write_change_answer,
+    write_forward_answer, write_index_answer, write_offer, write_offer_answer,
+};
 use super::*;
 use crate::offer::{AcceptedOffer, ReplicaOffer};
 

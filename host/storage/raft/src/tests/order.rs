@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use kernel::round::Report;
+use kernel::model::rounds::Report;
 use kernel::{Answer, ClusterEvent, Command, FeatureLevel, LogIndex, RoundId, Settle, SlotDecision, Term};
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};
 use openraft::{EntryPayload, RaftLogReader};

@@ -8,12 +8,13 @@
 //! Numbers have eight bytes, big-endian. After a damaged header, a reader searches for the next intact one.
 
 use std::fs::File;
-use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
+use std::io;
+use std::io::{BufReader, Read as _, Seek as _, SeekFrom};
 use std::os::unix::fs::FileExt as _;
 
 use kernel::Digest;
 use kernel::base::cbor::Codec as _;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 
 const MARKER: &[u8] = b"seal";
 const CHECKSUM_BYTES: usize = 8;

@@ -5,13 +5,12 @@ use std::ops::RangeInclusive;
 
 use kernel::LogIndex;
 use kernel::base::limits::{OPEN_BATCHES, RECORD_RANGES};
-use kernel::records::copies::Holdings;
-use kernel::records::record_set::RecordSet;
+use kernel::model::records::RecordSet;
+use kernel::rules::records::copies::Holdings;
 
-use super::Records;
 use super::change::RecordsTransaction;
-use super::rows;
 use super::view::{ALL, Table};
+use super::{Records, rows};
 use crate::Direction;
 use crate::error::StoreError;
 

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 use kernel::{Digest, LogIndex, NodeId};
 use parking_lot::Mutex;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 use kernel::{Digest, IdPrefix, LogIndex};
 
 use super::Records;

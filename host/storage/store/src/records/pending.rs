@@ -1,8 +1,7 @@
 //! Stores a batch before a validator signs it: its records, and the root to sign.
 
 use kernel::Digest;
-use kernel::records::order::BatchContents;
-use kernel::records::sealed_batch::SealedRecord;
+use kernel::model::records::{BatchContents, SealedRecord};
 
 use super::Records;
 use super::change::RecordsTransaction;

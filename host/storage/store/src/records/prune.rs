@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use kernel::LogIndex;
-use kernel::records::retention::{Edge, Limits};
+use kernel::rules::records::retention::{Edge, Limits};
 
 use super::Records;
 use super::change::RecordsTransaction;

@@ -4,7 +4,7 @@
 //! Batches that an earlier release has stored are not listed here, and stay whole.
 
 use kernel::LogIndex;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 
 use super::Records;
 use super::change::RecordsTransaction;

@@ -3,9 +3,8 @@
 use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
-use kernel::records::order::BatchContents;
-use kernel::records::retention::Edge;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{BatchContents, SealedBatch};
+use kernel::rules::records::retention::Edge;
 use kernel::{Digest, Genesis, LogIndex};
 use minicbor::{Decode, Encode};
 use redb::ReadableTable;

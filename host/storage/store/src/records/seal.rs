@@ -1,6 +1,6 @@
 //! Stores sealed batches.
 
-use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
+use kernel::model::records::{SealedBatch, SealedRecord};
 
 use super::change::RecordsTransaction;
 use super::index::IndexKind;

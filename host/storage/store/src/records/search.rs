@@ -8,8 +8,8 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use kernel::records::filter::RecordFilter;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
+use kernel::rules::records::filter::RecordFilter;
 use kernel::{LogIndex, NodeId};
 
 use super::change::RecordsTransaction;

@@ -5,14 +5,12 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
 use minicbor::{Decode, Encode};
 
-use super::Records;
 use super::change::RecordsTransaction;
-use super::rows;
 use super::view::View;
+use super::{Records, rows};
 use crate::error::StoreError;
 
 /// The limits of one step of the search.

@@ -6,7 +6,7 @@
 
 mod scan;
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{LedgerLine, LineKind, LogIndex, MemberNumber, NodeId, Points, RoundId, RoundRecord};
 use redb::{Range, ReadTransaction, ReadableTable, StorageError};
 

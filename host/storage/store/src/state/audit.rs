@@ -5,7 +5,7 @@
 
 use std::iter::Peekable;
 
-use kernel::points::statement::{SignedStatement, StatementLink};
+use kernel::model::points::{SignedStatement, StatementLink};
 use kernel::replay::audit::StoredRows;
 use kernel::{ChangeLogEntry, Command, LedgerLine, LogIndex, Move, RoundId, State};
 use redb::{ReadTransaction, ReadableTable};

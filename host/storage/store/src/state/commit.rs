@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::policies::MemoryPlace;
-use kernel::policies::interface::Slot;
-use kernel::records::usage::UsageKey;
+use kernel::model::policies::{MemoryPlace, Slot};
+use kernel::model::records::UsageKey;
 use kernel::{ClusterId, Command, Digest, Entry, Feature, FeatureLevel, LogIndex, Meta, NodeId, RowWrite};
 use redb::WriteTransaction;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::members::Profile;
+use kernel::model::members::Profile;
 use kernel::{FeatureLevel, LogIndex, RowWrite};
 use redb::{Database, ReadableTable, WriteTransaction};
 

@@ -8,7 +8,7 @@ mod rewards;
 
 use std::collections::BTreeSet;
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{LineKind, MemberNumber, Meta, NodeId, RoundId};
 use redb::{ReadTransaction, ReadableTable as _};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::ops::Bound;
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{
     ChangeLogEntry, Command, LedgerLine, LogIndex, MemberNumber, Move, NodeId, RoundId, RoundRecord, Settle, Standing,
 };

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use kernel::points::payout::{Payout, PayoutRow};
-use kernel::records::set_limits::SetId;
-use kernel::supers::restore::branches::LogEnd;
-use kernel::supers::restore::missed::Missed;
+use kernel::model::points::{Payout, PayoutRow};
+use kernel::model::records::SetId;
+use kernel::replay::missed::Missed;
+use kernel::restore::branches::LogEnd;
 use kernel::{Command, Entry, LogIndex, RowWrite, State};
 
 use crate::inspect::check_unused;

@@ -1,8 +1,7 @@
 //! Generates random values from a seed.
 
 use kernel::base::random::Random;
-use kernel::records::order::{BatchContents, SubmittedRecord};
-use kernel::records::record::{Forward, Record};
+use kernel::model::records::{BatchContents, Forward, Record, SubmittedRecord};
 use kernel::{Digest, NodeId, Signature};
 
 /// A random number generator that also generates other values.

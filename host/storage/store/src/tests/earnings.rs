@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use kernel::points::ledger::Account;
-use kernel::time::{AdjustTime, ClockOffsets};
+use kernel::model::points::Account;
+use kernel::model::time::{AdjustTime, ClockOffsets};
 use kernel::{
     Amount, Command, Compensation, FeatureLevel, Genesis, LineKind, NodeId, Operation, Points, Restore, RoundId,
     RowWrite, Super, testing,

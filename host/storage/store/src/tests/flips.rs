@@ -5,7 +5,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use kernel::points::statement::Statement;
+use kernel::model::points::Statement;
 use kernel::replay::audit::Checkpoint;
 use kernel::{ClusterId, Digest, LogIndex, NodeId, RoundId};
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition, TableHandle as _};

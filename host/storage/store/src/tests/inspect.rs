@@ -1,6 +1,6 @@
 //! Inspects files without changing them.
 
-use kernel::history_reach::HistoryDemand;
+use kernel::replay::history_reach::HistoryDemand;
 
 use super::player::Player;
 use super::{PLENTY, commit};

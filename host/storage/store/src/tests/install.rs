@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use kernel::model::members::reliability::HOUR_MS;
 use kernel::{ClusterId, Command, Entry, FeatureLevel, Genesis, LogIndex, NodeId, RaiseLevel, Restore, Super};
 use redb::ReadableDatabase as _;
 use test_support::seeds;
@@ -402,7 +403,7 @@ fn a_restored_backup_is_the_state_of_a_new_incarnation_without_a_log() {
 fn the_uptime_of_members_is_in_snapshots_and_keyframes() {
     let (store, mut player) = store_with_history(1, 0);
     for _ in 0..4 {
-        player.now_ms += kernel::members::reliability::HOUR_MS;
+        player.now_ms += HOUR_MS;
         let steps = [player.settle()];
         commit_steps(&store, &steps, &last_applied(2, player.state.meta.applied.0)).unwrap();
     }

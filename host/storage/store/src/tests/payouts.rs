@@ -3,7 +3,7 @@
 use std::io::{Seek as _, Write as _};
 
 use kernel::base::envelope::PAYOUT_ADDRESS_TYPE;
-use kernel::points::payout::rows_digest;
+use kernel::rules::points::payout::rows_digest;
 use kernel::{Command, LineKind};
 
 use super::PLENTY;

@@ -4,14 +4,14 @@ use std::sync::LazyLock;
 
 use ed25519_dalek::{Signer as _, SigningKey};
 use kernel::base::envelope::{ATTESTATION_TYPE, CLAIM_TYPE, TRANSFER_TYPE, pae};
-use kernel::policies::interface::{Description, Slot, Tariff};
-use kernel::records::certificate::Attestation;
-use kernel::records::order::{Order, SubmittedRecord};
-use kernel::records::record::Forward;
-use kernel::records::seal::Seal;
-use kernel::records::validators::{Evidence, PolicyReadiness, SignedAttestation, Validator, ValidatorConnected};
-use kernel::round::{GuardResult, OpenRound, PartialReport, Presence, Report, SeatReport, SignedPartialReport};
-use kernel::signed_requests::Proof;
+use kernel::model::access::Proof;
+use kernel::model::policies::memory::encode_delta;
+use kernel::model::policies::{Description, Slot, Tariff};
+use kernel::model::records::{
+    Attestation, Evidence, Forward, Order, PolicyReadiness, Seal, SignedAttestation, SubmittedRecord, Validator,
+    ValidatorConnected,
+};
+use kernel::model::rounds::{GuardResult, OpenRound, PartialReport, Presence, Report, SeatReport, SignedPartialReport};
 use kernel::testing::{self, PolicyUpload};
 use kernel::{
     Amount, Answer, AuthMethod, BanColumns, Chunk, Claim, ClusterId, Command, Compensation, CreateCluster, Digest,
@@ -452,7 +452,7 @@ impl Player {
         let Some((digest, row)) = self.state.active(slot) else { return (None, Vec::new()) };
         let len = row.description.memory_bytes as usize * self.state.queue.len();
         let after: Vec<u8> = (0..len).map(|_| self.draw.below(40).saturating_sub(37) as u8).collect();
-        (Some(digest), kernel::policies::encode_delta(&vec![0; len], &after))
+        (Some(digest), encode_delta(&vec![0; len], &after))
     }
 }
 

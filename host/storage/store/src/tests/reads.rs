@@ -1,6 +1,6 @@
 //! Pages of history match a list of all rows that were written.
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{
     ChangeLogEntry, Command, FeatureLevel, LedgerLine, LineKind, LogIndex, MemberNumber, Move, NodeId, RoundId,
     RoundRecord, RowWrite, Standing,

@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use kernel::records::attempts::LostAttempts;
-use kernel::records::certificate::{Attestation, Certificate, Verdict};
-use kernel::records::filter::RecordFilter;
-use kernel::records::order::{BatchContents, SubmittedRecord};
-use kernel::records::sealed_batch::{SealedBatch, SealedRecord};
+use kernel::model::records::{
+    Attestation, BatchContents, Certificate, SealedBatch, SealedRecord, SubmittedRecord, Verdict,
+};
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::filter::RecordFilter;
 use kernel::{ClusterId, Digest, Genesis, IdPrefix, LogIndex};
 use redb::{ReadableDatabase as _, ReadableTable as _};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::base::envelope::{KEY_REPLACEMENT_TYPE, OWNER_TYPE, TRANSFER_TYPE};
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{Amount, Command, Compensation, LineKind, LogIndex, NodeId, Operation, Points, RoundId, RowWrite};
 
 use super::player::{Player, Step};

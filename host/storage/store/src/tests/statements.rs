@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{Command, Leave, LineKind, NodeId, Operation, RoundId, RowWrite};
 use test_support::seeds;
 

@@ -1,6 +1,6 @@
 //! The files of a stopped super, whose log has entries that its state lacks.
 
-use kernel::records::validators::Validator;
+use kernel::model::records::Validator;
 use kernel::{NodeId, Operation, testing};
 
 use super::PLENTY;

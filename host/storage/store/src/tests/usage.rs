@@ -1,6 +1,6 @@
 //! The measured rate of history predicts how many rounds a limit holds.
 
-use kernel::history_reach::{HistoryDemand, Reach};
+use kernel::replay::history_reach::{HistoryDemand, Reach};
 use kernel::{Chunk, Command, Digest, RoundId};
 use test_support::seeds;
 

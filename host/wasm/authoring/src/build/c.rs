@@ -3,12 +3,11 @@
 //! The component's bytes depend on the version of clang, but not on the folder's path: clang gets the sources by
 //! relative paths, in a fixed order.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::{fs, io};
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::Files;

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use std::{fs, io};
 
 use kernel::base::plain;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::contract;
 use serde::Deserialize;
 use wit_bindgen_core::wit_parser::Resolve;

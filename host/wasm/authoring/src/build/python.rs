@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::{fmt, fs, io};
 
 use kernel::base::plain;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::contract;
 use serde::Deserialize;
 

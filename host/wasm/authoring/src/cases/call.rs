@@ -2,14 +2,13 @@
 //! cluster, but applies no guardrails.
 
 use kernel::base::format::hex;
-use kernel::policies::calls::Inputs;
-use kernel::policies::columns::{Extra, Groups, Observed};
-use kernel::policies::interface::{
-    Column, Description, Fault, LogLine, Members, Policy, RoundInput, Slot, flag, presence,
+use kernel::model::members::readings::MISSING;
+use kernel::model::policies::interface::{flag, presence};
+use kernel::model::policies::{
+    Column, Description, Extra, Fault, Groups, LogLine, Members, MemorySchema, Observed, Policy, RoundInput, Slot,
 };
-use kernel::policies::memory::schema::MemorySchema;
-use kernel::readings::MISSING;
-use kernel::round::fact;
+use kernel::model::rounds::fact;
+use kernel::rules::rounds::calls::Inputs;
 use kernel::{Digest, FeatureLevel, Settings, Standing};
 use policy::samples::NOW_MS;
 

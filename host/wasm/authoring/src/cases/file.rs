@@ -5,7 +5,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use kernel::members::labels::{LabelError, Labels};
+use kernel::model::members::LabelError;
+use kernel::model::members::labels::Labels;
 use kernel::nearest;
 use serde::de::value::{
     F64Deserializer, I64Deserializer, MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer, U64Deserializer,
@@ -281,7 +282,7 @@ pub(super) struct Expect {
     pub(super) fault: Option<String>,
 }
 
-/// The expected [`Tariff`](kernel::policies::interface::Tariff) of a reward policy.
+/// The expected [`Tariff`](kernel::model::policies::Tariff) of a reward policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TariffKeys {

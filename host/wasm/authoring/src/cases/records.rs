@@ -4,11 +4,9 @@
 use std::collections::BTreeMap;
 
 use kernel::base::limits::{FORWARD_RECORDS, RECORD_BODY};
-use kernel::policies::interface::{Fault, LogLine, Policy};
-use kernel::records::author_facts::AuthorFacts;
-use kernel::records::certificate::Verdict;
-use kernel::records::review::{BatchContext, Review, ReviewedRecord, evaluate_batch, verdicts};
-use kernel::records::usage::Usage;
+use kernel::model::policies::{Fault, LogLine, Policy};
+use kernel::model::records::review::{evaluate_batch, verdicts};
+use kernel::model::records::{AuthorFacts, BatchContext, Review, ReviewedRecord, Usage, Verdict};
 use kernel::{Digest, NodeId, Standing};
 use policy::samples::NOW_MS;
 

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use kernel::base::format::hex;
-use kernel::checks::exchange::{self, BATCH_BYTES, BATCH_CHECKS, REPLY_BYTES, Reply, Request, Seed, Transport};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::policies::interface::{Fault, LogLine, Policy};
+use kernel::model::checks::exchange::{self, BATCH_BYTES, BATCH_CHECKS, REPLY_BYTES};
+use kernel::model::checks::{CheckOutcome, Reply, Request, Seed, Transport, Verdict};
+use kernel::model::policies::{Fault, LogLine, Policy};
 use policy::samples::{self, NOW_MS, ROUND_TRIP_US};
 use serde::Deserialize;
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kernel::policies::interface::Description;
-use kernel::readings::{self, MISSING, ReadingError, Reported};
+use kernel::model::members::readings::{self, MISSING};
+use kernel::model::members::{ReadingError, Reported};
+use kernel::model::policies::Description;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, Unexpected, Visitor};
 

@@ -1,9 +1,8 @@
 //! Cases with rounds: settles them in a simulated cluster, and compares the members' state with the expected one.
 
-use kernel::checks::CheckMode;
-use kernel::members::owner::key::OwnerKey;
-use kernel::policies::interface::{Description, Slot};
-use kernel::readings::{ReadingNames, Reported};
+use kernel::model::checks::CheckMode;
+use kernel::model::members::{OwnerKey, ReadingNames, Reported};
+use kernel::model::policies::{Description, Slot};
 use kernel::{Digest, NodeId, Points, Settings, State};
 use policy::Admitted;
 use toml::Spanned;

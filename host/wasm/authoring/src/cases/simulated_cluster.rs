@@ -2,15 +2,12 @@
 //! letters in `rounds`.
 
 use kernel::base::limits::CHUNK_BYTES;
-use kernel::checks::CheckMode;
-use kernel::checks::report::{CheckColumns, CheckReport};
-use kernel::checks::result::{CheckOutcome, Verdict};
-use kernel::members::QueueState;
-use kernel::members::owner::maintenance::Window;
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::{Fault, Policy, Slot};
-use kernel::readings::{ReadingColumns, Reported};
-use kernel::round::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact, rtt_code};
+use kernel::model::checks::{CheckColumns, CheckMode, CheckOutcome, CheckReport, Verdict};
+use kernel::model::members::{QueueState, ReadingColumns, Reported, Window};
+use kernel::model::policies::{Fault, Policy, Slot};
+use kernel::model::rounds::partial::rtt_code;
+use kernel::model::rounds::{Bits, GuardResult, Presence, Report, SeatReport, cause, fact};
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{
     AuthMethod, Chunk, ClusterEvent, ClusterId, Command, CreateCluster, Digest, FeatureLevel, Genesis, Ip, Join,
     LogIndex, NodeId, Operate, Operation, Points, ProtocolVersion, RaiseLevel, Ready, Rejection, RoundRecord, Seat,

@@ -1,3 +1,6 @@
+use kernel::model::policies::Description;
+use kernel::model::rounds::fact::FAILED_CHECK;
+
 use super::*;
 
 const BAN: &[u8] = include_bytes!("../../../../../plugins/prebuilt/ban-strikes.wasm");
@@ -474,9 +477,9 @@ fn one_call_can_have_the_results_of_checks() {
     let text = "[[case]]\nname = 'c'\nexpect.fault = 'none'
         members = [{ facts = ['failed_check'], extra = { 'check.result' = 0, 'check.value' = -5 } }, {}]";
     let extra = ["check.result", "check.value", "observer.1.check-result"].map(String::from).to_vec();
-    let description = kernel::policies::interface::Description { extra, ..Default::default() };
+    let description = Description { extra, ..Default::default() };
     let members = cases(text).unwrap()[0].inputs(Slot::Ban, &description).unwrap().unwrap().members;
-    assert_eq!(members.facts, [kernel::round::fact::FAILED_CHECK, 0]);
+    assert_eq!(members.facts, [FAILED_CHECK, 0]);
     let columns: Vec<&[i64]> = members.extra.iter().map(|column| column.values.as_slice()).collect();
     assert_eq!(columns, [[0, 2], [-5, 0], [2, 2]]);
 }

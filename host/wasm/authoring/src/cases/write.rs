@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 
 use kernel::base::format::hex;
 use kernel::base::plain;
-use kernel::policies::calls::Inputs;
-use kernel::policies::interface::{FaultKind, Judgement, Reward, flag, presence};
-use kernel::round::fact;
+use kernel::model::policies::interface::{flag, presence};
+use kernel::model::policies::{FaultKind, Judgement, Reward};
+use kernel::model::rounds::fact;
+use kernel::rules::rounds::calls::Inputs;
 use kernel::{Settings, Standing};
 use serde_json::Value as Json;
 

@@ -1,4 +1,5 @@
-use kernel::policies::interface::{Call, Description, Evaluation, FaultKind, Judgement, Reward, sample};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Call, Description, Evaluation, FaultKind, Judgement, Reward};
 
 use super::*;
 use crate::cases::cases;

@@ -4,8 +4,9 @@
 use authoring::{Case, CaseResult, CaseWriter, Expected, FailedCall, cases, measure};
 use guests::{BAN_STRIKES, Guest, REWARD_FLAT, engine, limits, logging_guest, lottery_guest};
 use kernel::Settings;
-use kernel::policies::calls::Inputs;
-use kernel::policies::interface::{Policy, Slot, WasiAnswers, sample};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Policy, Slot, WasiAnswers};
+use kernel::rules::rounds::calls::Inputs;
 use policy::{Environment, Purpose, admit, admit_for_cluster, prepare};
 
 /// A policy that panics if a member has the class 7.

@@ -2,7 +2,7 @@
 
 use authoring::cases;
 use guests::{Guest, engine, logging_guest};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// Runs a case with a policy that logs a line for each member. Returns the numbers of shown and of omitted lines.
 fn count_lines(inputs: &str) -> (usize, usize) {

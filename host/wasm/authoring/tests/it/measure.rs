@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use authoring::measure;
 use guests::{Guest, valid_guest};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 const TURNS: u64 = 100_000;
 

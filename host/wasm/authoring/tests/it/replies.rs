@@ -3,7 +3,7 @@
 use authoring::cases;
 use guests::checker::{Checker, TRAP_ON_THREE_BYTES};
 use guests::engine;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 #[test]
 fn a_case_names_the_reply_that_causes_a_trap() {

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use authoring::{BuildError, BuildOptions, Language, build, project};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 const BINDGEN: &str = r#"#[link(wasm_import_module = "__wbindgen_placeholder__")]
 extern "C" { fn __wbindgen_describe(value: u32); }

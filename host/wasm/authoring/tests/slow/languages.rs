@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 use authoring::{BuildError, BuildOptions, Language, build, project};
 use guests::random_replies::compare_with_native;
 use guests::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
-use kernel::policies::interface::{Description, Policy as _, Slot};
-use kernel::records::review::{Review, ReviewedRecord};
+use kernel::model::policies::{Description, Policy as _, Slot};
+use kernel::model::records::{Review, ReviewedRecord};
 use policy::Admitted;
 use proptest::prelude::*;
 
@@ -126,7 +126,7 @@ fn templates_in_c_match_rust() {
 #[test]
 fn signing_template_in_c_validates_utf8_as_in_rust() {
     let Some(signing) = template_in_c(Slot::Signing) else { return };
-    let (context, sample) = kernel::records::review::sample();
+    let (context, sample) = kernel::model::records::review::sample();
 
     // First and last bytes of each UTF-8 sequence class, and their neighbours.
     let firsts =

@@ -1,12 +1,13 @@
 //! Sibling projects in Rust share code and one SDK, and each build follows the sources as they are.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use authoring::{BuildOptions, BuiltComponent, Language, build, project};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use crate::dependencies::{add_crate, edit};
 

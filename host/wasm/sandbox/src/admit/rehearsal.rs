@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use kernel::base::format::{format_duration, pluralize};
 use kernel::base::random::Random;
-use kernel::policies::calls::Inputs;
-use kernel::policies::columns::Extra;
-use kernel::policies::interface::{Fault, FaultKind, Policy, RoundInput, Slot, sample};
-use kernel::readings::{BOUND, MISSING, ONE};
+use kernel::model::members::readings::{BOUND, MISSING, ONE};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Extra, Fault, FaultKind, Policy, RoundInput, Slot};
 use kernel::replay::rehearsal::{PAY_DAY_MS, PAY_DAY_ROUND};
+use kernel::rules::rounds::calls::Inputs;
 use kernel::{Digest, Settings, Standing};
 
 /// The usual time limit of a rehearsal. Only reward policies with memory need all of it.
@@ -357,7 +357,7 @@ impl fmt::Display for RehearsalFault {
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Reward};
+    use kernel::model::policies::{Call, Description, Evaluation, Judgement, Reward};
 
     use super::*;
 

@@ -1,12 +1,10 @@
 //! The last check of admission: calls the policy with sample inputs, and validates its answers.
 
 use kernel::Digest;
-use kernel::checks::exchange::{self, Reply, Request, Seed, Transport};
-use kernel::policies::interface::{
-    Call, Column, Description, Evaluation, Fault, Members, Policy, RoundInput, Slot, check_judgement, check_reward,
-    presence, sample,
-};
-use kernel::records::review::{self, Review};
+use kernel::model::checks::{Reply, Request, Seed, Transport, exchange};
+use kernel::model::policies::interface::{check_judgement, check_reward, presence, sample};
+use kernel::model::policies::{Call, Column, Description, Evaluation, Fault, Members, Policy, RoundInput, Slot};
+use kernel::model::records::{Review, review};
 
 use crate::finding::Findings;
 use crate::samples::{self, NOW_MS};

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use kernel::Digest;
-use kernel::policies::upload::is_large;
+use kernel::rules::policies::upload::is_large;
 use parking_lot::Mutex;
 use wasmtime::component::Component;
 

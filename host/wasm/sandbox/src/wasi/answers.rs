@@ -4,7 +4,7 @@
 #![allow(clippy::disallowed_macros, reason = "the code that wasmtime derives has debug assertions")]
 
 use kernel::Digest;
-use kernel::policies::interface::{Slot, WasiAnswers};
+use kernel::model::policies::{Slot, WasiAnswers};
 use wasmtime::component::{ComponentNamedList, ComponentType, Lift, LinkerInstance, Lower, Resource};
 use wasmtime::{StoreContextMut, Trap, WasmBacktrace};
 

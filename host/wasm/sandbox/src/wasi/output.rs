@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use kernel::base::plain;
-use kernel::policies::interface::LogLine;
+use kernel::model::policies::LogLine;
 
 use super::panics;
 use crate::sandbox::LINE_BYTES;

@@ -3,9 +3,8 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use guests::bombs;
-use guests::{BAN_STRIKES, REWARD_FLAT, judge, limits, valid_guest};
-use kernel::policies::interface::Slot;
+use guests::{BAN_STRIKES, REWARD_FLAT, bombs, judge, limits, valid_guest};
+use kernel::model::policies::Slot;
 use policy::{Admitted, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 use test_support::seeds;
 

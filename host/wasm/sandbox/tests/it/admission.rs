@@ -1,6 +1,6 @@
 use guests::{BAN_STRIKES, REWARD_FLAT, SIGN_BASIC, WIT, admit_ban, engine, judge, logging_guest, valid_guest};
 use kernel::Digest;
-use kernel::policies::interface::{LimitSettings, Policy as _, Slot};
+use kernel::model::policies::{LimitSettings, Policy as _, Slot, WasiAnswers};
 use policy::{CHECKS, Environment, Findings, Purpose, admit, inspect, prepare};
 use test_support::seeds;
 
@@ -121,7 +121,7 @@ fn an_import_of_wasi_is_admitted_and_the_wall_clock_was_a_fault_that_names_it() 
 
     guest.before = "(call $now (i32.const 256))".into();
     assert!(guest.admit().unwrap().description.answers_clock);
-    let earlier = kernel::policies::interface::WasiAnswers::Runtime;
+    let earlier = WasiAnswers::Runtime;
     assert_rejected(
         policy::admit_for_cluster(engine(), Slot::Ban, &guest.build(), "{}", &guests::limits(), earlier),
         "self-test",

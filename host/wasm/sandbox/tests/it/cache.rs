@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use guests::{BAN_STRIKES, judge, limits};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use policy::{Admitted, Cache, Child, CompileLimits, Compiler, Engine, EngineOptions, Findings, admit};
 
 #[derive(Default)]

@@ -2,8 +2,9 @@
 
 use guests::random_replies::compare_with_native;
 use guests::{admitted, engine, limits};
-use kernel::checks::exchange::{self, BATCH_BYTES, REPLY_BYTES, Reply, Transport};
-use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
+use kernel::model::checks::exchange::{self, BATCH_BYTES, REPLY_BYTES};
+use kernel::model::checks::{Reply, Transport};
+use kernel::model::policies::{FaultKind, LimitSettings, Slot};
 use policy::inspect;
 
 const HTTP: &[u8] = include_bytes!("../../../../../plugins/prebuilt/check-http.wasm");

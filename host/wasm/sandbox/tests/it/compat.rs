@@ -4,8 +4,8 @@
 //! Never rebuild the files in `tests/fixtures`: a release that rejects one of them breaks its users' policies.
 
 use guests::{WIT, engine, judge, limits, valid_guest};
-use kernel::policies::interface::{Call, Column, Members, Policy as _, RoundInput, Slot};
-use kernel::records::review::{BatchContext, Review, ReviewedRecord};
+use kernel::model::policies::{Call, Column, Members, Policy as _, RoundInput, Slot};
+use kernel::model::records::{BatchContext, Review, ReviewedRecord};
 use kernel::{Digest, NodeId};
 use policy::{PreparedPolicy, admit, inspect};
 use test_support::seeds;

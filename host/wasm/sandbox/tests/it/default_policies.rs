@@ -2,7 +2,8 @@
 
 use guests::{BAN_STRIKES, REWARD_FLAT, admitted};
 use kernel::Digest;
-use kernel::policies::interface::{Call, Members, Policy, RoundInput, Slot, check_judgement, check_reward};
+use kernel::model::policies::interface::{check_judgement, check_reward};
+use kernel::model::policies::{Call, Members, Policy, RoundInput, Slot};
 use proptest::prelude::*;
 use test_support::seeds;
 

@@ -1,5 +1,6 @@
 use guests::{BAN_STRIKES, Guest, engine, judge, logging_guest, valid_guest};
-use kernel::policies::interface::{Call, Fault, FaultKind, LimitSettings, Policy, Slot, sample};
+use kernel::model::policies::interface::{check_judgement, sample};
+use kernel::model::policies::{Call, Fault, FaultKind, Judgement, LimitSettings, Policy, Slot};
 use policy::{PreparedPolicy, admit};
 
 /// A guest that passes admission and misbehaves later: only with 3 members, which the self-test never uses.
@@ -10,7 +11,7 @@ fn misbehaving_later(mut guest: Guest) -> PreparedPolicy {
     guest.admit().unwrap_or_else(|findings| panic!("{findings}")).policy
 }
 
-fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::interface::Judgement, Fault> {
+fn judge_three(policy: &PreparedPolicy) -> Result<Judgement, Fault> {
     let (mut round, mut members, _) = sample(policy.description());
     round.population = 3;
     for column in [&mut members.presence, &mut members.standing] {
@@ -26,9 +27,7 @@ fn judge_three(policy: &PreparedPolicy) -> Result<kernel::policies::interface::J
     members.data.truncate(3);
 
     let run = policy.judge(&Call { config: "{}", round: &round, members: &members, memory: &[] });
-    run.result.and_then(|judgement| {
-        kernel::policies::interface::check_judgement(&judgement, 3, policy.description()).map(|()| judgement)
-    })
+    run.result.and_then(|judgement| check_judgement(&judgement, 3, policy.description()).map(|()| judgement))
 }
 
 /// Asserts that the guest causes a fault with this kind and message, both in a round and at admission. Afterwards

@@ -2,9 +2,9 @@
 
 use guests::checker::{Checker, TRAP_ON_THREE_BYTES};
 use guests::{BAN_STRIKES, assert_rejected, engine, limits};
-use kernel::checks::exchange::{self, BATCH_CHECKS, REQUEST_BYTES, Reply};
-use kernel::checks::result::{CheckOutcome, HostReason};
-use kernel::policies::interface::{FaultKind, Policy as _, Slot};
+use kernel::model::checks::exchange::{self, BATCH_CHECKS, REQUEST_BYTES};
+use kernel::model::checks::{CheckOutcome, HostReason, Reply};
+use kernel::model::policies::{FaultKind, LimitSettings, Policy as _, Slot};
 use policy::admit;
 
 const ENDLESS_LOOP: &str = "(loop $forever (br $forever))";
@@ -83,7 +83,7 @@ fn only_the_reply_that_causes_a_trap_is_void() {
 fn a_full_batch_of_the_largest_requests_fits_the_lowest_output_limit() {
     let each_seed = "(call $list (i32.add (local.get $at) (i32.const 24)) (i32.const 0) (i32.const 4096))";
     let check = Checker { each_seed, ..Checker::default() }.admit().unwrap().policy;
-    let check = check.with_limits(kernel::policies::interface::LimitSettings { output_base_bytes: 65_536, ..limits() });
+    let check = check.with_limits(LimitSettings { output_base_bytes: 65_536, ..limits() });
     let requests = exchange::prepare(&check, "{}", 0, &[[0; 32]; BATCH_CHECKS]).result.unwrap();
     assert!(requests.iter().all(|request| request.body.len() == REQUEST_BYTES));
     exchange::grade(&check, "{}", &vec![Reply::default(); BATCH_CHECKS]).result.unwrap();

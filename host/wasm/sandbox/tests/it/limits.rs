@@ -2,7 +2,7 @@
 
 use guests::{Guest, engine, valid_guest};
 use kernel::Digest;
-use kernel::policies::interface::{
+use kernel::model::policies::{
     Call, Evaluation, FaultKind, Judgement, LimitSettings, Members, Policy, RoundInput, Slot,
 };
 use policy::{PreparedPolicy, admit};

@@ -1,7 +1,7 @@
 //! The loader: the limits of each purpose, and the status of its policies.
 
 use guests::{BAN_STRIKES, Guest, REWARD_FLAT, admitted, engine, judge, limits, valid_guest};
-use kernel::policies::interface::{Fault, FaultKind, LimitSettings, Slot};
+use kernel::model::policies::{Fault, FaultKind, LimitSettings, Slot};
 use kernel::{Answer, Digest, Settings, SlotDecision};
 use policy::{Environment, LoadError, LoadStatus, Loader, Purpose};
 

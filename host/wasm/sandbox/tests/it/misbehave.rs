@@ -2,7 +2,7 @@
 //! in traps, and memory in a real component.
 
 use guests::{engine, judge};
-use kernel::policies::interface::{FaultKind, LimitSettings, Slot};
+use kernel::model::policies::{FaultKind, LimitSettings, Slot};
 use policy::{Admitted, Findings, admit};
 
 const MISBEHAVE: &[u8] = include_bytes!("../../../../../tests/support/misbehave/misbehave.wasm");

@@ -1,8 +1,10 @@
 //! Signing policies: additional admission checks, limits, and the results of the default policy.
 
 use guests::{ALLOCATOR, BAN_STRIKES, SIGN_BASIC, WIT, assert_rejected, component, engine, limits};
-use kernel::policies::interface::{Call, FaultKind, LimitSettings, Policy, Slot, sample};
-use kernel::records::review::{self, BatchContext, POLICY_FAULT, Review, ReviewedRecord};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Call, FaultKind, LimitSettings, Policy, Slot};
+use kernel::model::records::review::{self, POLICY_FAULT};
+use kernel::model::records::{BatchContext, Review, ReviewedRecord};
 use policy::{Admitted, Findings, PreparedPolicy, admit, inspect};
 use proptest::prelude::*;
 use test_support::seeds;

@@ -2,8 +2,8 @@
 
 use guests::checker::Checker;
 use guests::{Guest, assert_rejected, engine, limits, lottery_guest, valid_guest};
-use kernel::policies::interface::WasiAnswers;
-use kernel::policies::interface::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, sample};
+use kernel::model::policies::interface::sample;
+use kernel::model::policies::{Call, Evaluation, FaultKind, Judgement, LimitSettings, Policy, Slot, WasiAnswers};
 use kernel::{Digest, Feature};
 use policy::{Environment, Loader, PreparedPolicy, Purpose, admit_for_cluster, prepare};
 

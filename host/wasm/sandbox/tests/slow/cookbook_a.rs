@@ -3,7 +3,7 @@
 use guests::random_rounds::{
     Cluster, Observation, RandomRound, admitted, check_ban_policy, check_reward_policy, rounds,
 };
-use kernel::policies::interface::{Call, Policy, Slot};
+use kernel::model::policies::{Call, Policy, Slot};
 use pingward_sdk::{BanPolicy, RewardPolicy};
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;

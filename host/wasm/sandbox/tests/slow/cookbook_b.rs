@@ -2,9 +2,8 @@
 
 use guests::admitted;
 use kernel::Digest;
-use kernel::policies::interface::{
-    Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot, check_judgement, check_reward,
-};
+use kernel::model::policies::interface::{check_judgement, check_reward};
+use kernel::model::policies::{Call, Column, Description, Judgement, Members, Policy, Reward, RoundInput, Slot};
 use proptest::prelude::*;
 
 const LIDO_CSM: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/lido-csm.wasm");

@@ -2,7 +2,7 @@
 
 use guests::random_replies::compare_with_native;
 use guests::random_rounds::{admitted, check_ban_policy, check_reward_policy, rounds};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use proptest::prelude::*;
 
 const DNS: &[u8] = include_bytes!("../../../../../plugins/prebuilt/cookbook/check-dns.wasm");

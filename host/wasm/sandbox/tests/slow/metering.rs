@@ -1,7 +1,7 @@
 //! A hostile guest that must be large to have an effect.
 
 use guests::{Guest, engine, judge, valid_guest};
-use kernel::policies::interface::{LimitSettings, Slot};
+use kernel::model::policies::{LimitSettings, Slot};
 use policy::admit;
 
 /// A compiler may hoist pure code from a branch that is never taken to the head of the surrounding loop, where it costs

@@ -4,9 +4,11 @@ use api::view::AlertCode;
 use cluster::kit::{
     Site, last_round, replace_super, start_followers, start_group, start_super, try_get, until, wait_for_rounds,
 };
-use kernel::policies::calls::DecisionInputs;
-use kernel::policies::interface::{Policy, Slot};
-use kernel::round::{OpenRound, merge};
+use kernel::model::points::Wallet;
+use kernel::model::policies::{Policy, Slot};
+use kernel::model::rounds::OpenRound;
+use kernel::observe::rounds::merge;
+use kernel::rules::rounds::calls::DecisionInputs;
 use kernel::{Answer, Command, NodeId, Points, Rejection, Reply, RowWrite, testing};
 use store::{Disk, Store};
 use supernode::SuperPart;
@@ -33,7 +35,7 @@ pub fn a_super_with_a_wrong_state_is_replaced() {
     let store = Store::open(&Disk::file(wrong.folder.join("data/super.redb")), u64::MAX).unwrap();
     let mut state = store.load().unwrap();
     state.meta.treasury = state.meta.treasury.minus(Points(20_000));
-    let wallet = kernel::points::ledger::Wallet { balance: Points(20_000), ..Default::default() };
+    let wallet = Wallet { balance: Points(20_000), ..Default::default() };
     let writes = [RowWrite::Wallet(NodeId([9; 32]), Some(wallet)), RowWrite::Meta(Box::new(state.meta))];
     store.commit_log(&[], &writes, &store.last_applied().unwrap()).unwrap();
     store.checkpoint().unwrap();

@@ -1,6 +1,6 @@
 //! Tests checks in a group.
 
-use kernel::checks::result::CheckOutcome;
+use kernel::model::checks::CheckOutcome;
 use wire::message::FollowerStatus;
 
 use super::super::checks::{Mirror, check_http, follower, loopback, pool, set, status};

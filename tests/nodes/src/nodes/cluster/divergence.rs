@@ -4,7 +4,7 @@ use ::http::{Request, StatusCode};
 use axum::body::Body;
 use kernel::FeatureLevel;
 use kernel::base::envelope::TRANSFER_TYPE;
-use kernel::points::ledger::Wallet;
+use kernel::model::points::Wallet;
 use raft::{Exclusion, GroupError};
 use rest::access::AdminAuth;
 use tower::ServiceExt as _;

@@ -1,7 +1,7 @@
 //! Tests policy changes in a group: staging on any super, compiling on all of them, shadowing, activation and rollback.
 
 use config::builtin;
-use kernel::policies::interface::{Description, FaultKind};
+use kernel::model::policies::{Description, FaultKind};
 use kernel::{AuthMethod, Operation, Rejection};
 use supernode::SuperPart;
 

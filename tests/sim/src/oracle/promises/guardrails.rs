@@ -1,6 +1,6 @@
 //! "A mistake in a policy cannot ban your whole network", and a right policy needs no approvals while few nodes fail.
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Operation, Outcome};
 
 use super::{Promise, SettledRound};

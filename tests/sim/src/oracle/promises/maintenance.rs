@@ -1,6 +1,6 @@
 //! Restarts in a window of maintenance give no strike, and cost no time in the pool afterwards.
 
-use kernel::operator::maintenance::WindowEnd;
+use kernel::model::members::WindowEnd;
 use kernel::{NodeId, Operation, Outcome};
 
 use super::Promise;

@@ -5,9 +5,9 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::note;
 use kernel::RoundId;
-use kernel::policies::NEUTRAL;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::replay::dry_run;
+use kernel::rules::policies::NEUTRAL;
 
 use crate::commands::operator::policy::switches::{PolicySwitch, read_switches};
 

@@ -5,11 +5,10 @@ use commands::block_on;
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::Settings;
-use kernel::policies::PolicyRow;
-use kernel::policies::Switch;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::{PolicyRow, Slot};
 use kernel::replay::backtest::{Run, Score};
 use kernel::replay::simulation::Rules;
+use kernel::rules::policies::Switch;
 use serde_json::Value;
 use store::RoundFilter;
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use commands::failure::Failure;
 use commands::progress::progress_bar;
-use kernel::policies::interface::{Fault, Policy, Slot};
+use kernel::model::policies::{Fault, Policy, Slot};
 use kernel::replay::backtest::{Run, Step};
 use kernel::{Command, State};
 use parking_lot::Mutex;

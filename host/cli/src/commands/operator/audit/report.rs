@@ -8,7 +8,7 @@ use commands::client::printable;
 use commands::records::backup_contents::BackupContents;
 use commands::text::{Columns, field, pairs, pluralize, time};
 use kernel::MemberNumber;
-use kernel::points::payout::Payout;
+use kernel::model::points::Payout;
 use kernel::replay::audit::Totals;
 use kernel::replay::audit::summary::{Grant, PointFlows, RestoreSummary};
 use node::audit::AuditResult;

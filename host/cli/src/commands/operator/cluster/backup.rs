@@ -21,7 +21,7 @@ use commands::options::source::ReadLevel;
 use commands::text::{field, note, pluralize};
 use http::Method;
 use jiff::Timestamp;
-use kernel::supers::backup::rotation::Grade;
+use kernel::restore::backup::rotation::Grade;
 use serde_json::json;
 use tokio::time::timeout;
 

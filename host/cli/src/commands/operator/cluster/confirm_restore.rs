@@ -10,7 +10,9 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::reason;
 use commands::text::{field, pluralize, sentences, short, time};
 use http::Method;
-use kernel::supers::restore::report::{EXAMPLES, PREVIOUS_FOLDER, Subject};
+use kernel::model::restore::Subject;
+use kernel::model::restore::report::EXAMPLES;
+use kernel::restore::report::PREVIOUS_FOLDER;
 
 /// What a restore can only guess without a previous data folder.
 const WITHOUT_FILES: [&str; 7] = [

@@ -12,12 +12,11 @@ use commands::options::output::OutputOptions;
 use commands::progress::BackupBar;
 use commands::setup::start_command;
 use commands::text::{field, note, pluralize, write_note};
-use kernel::records::validators::Validator;
-use kernel::supers::restore::contents::Contents;
+use kernel::model::records::Validator;
+use kernel::restore::contents::Contents;
 use net::cluster_time::system_time_ms;
 use serde_json::{Value, json};
-use supernode::restore;
-use supernode::restore::{Previous, RestoreError, RestoreOptions};
+use supernode::restore::{self, Previous, RestoreError, RestoreOptions};
 
 use self::missing_files::MissingFiles;
 use self::records::BackupRecords;

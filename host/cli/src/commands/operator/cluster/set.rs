@@ -12,7 +12,7 @@ use commands::text::{field, format_duration, note};
 use config::schema::{Scope, schema};
 use http::Method;
 use kernel::Settings;
-use kernel::members::admission::AdmissionMode;
+use kernel::model::members::AdmissionMode;
 
 use crate::commands::operator::change::diff_lines;
 use crate::commands::operator::units::{SettingValue, rounds_for};

@@ -7,7 +7,7 @@ use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, note, sentence, unquoted};
 use kernel::Settings;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde_json::Value;
 
 /// Show the settings that the cluster uses

@@ -8,7 +8,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::text::{Columns, field, note, pluralize, short};
 use http::Method;
 use kernel::base::limits::COMPENSATIONS;
-use kernel::points::compensate::content_key;
+use kernel::rules::points::compensate::content_key;
 use kernel::{Compensation, Digest, IdPrefix, Points, RoundId};
 use serde_json::json;
 

@@ -8,7 +8,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::resolve;
 use commands::text::{name_or_key, sentence, short, time};
 use http::Method;
-use kernel::checks::result::CheckOutcome;
+use kernel::model::checks::CheckOutcome;
 
 /// Check a node's service now, and update the pool
 ///

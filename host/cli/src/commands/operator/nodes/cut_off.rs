@@ -6,8 +6,8 @@ use api::view::{ListChange, ListSynced, NodeDetail};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::base::plain;
-use kernel::checks::service::Endpoint;
-use kernel::members::list::sync::RowEffect;
+use kernel::model::checks::Endpoint;
+use kernel::rules::members::list::sync::RowEffect;
 
 use crate::list_file::{LastCell, ListFile, names};
 

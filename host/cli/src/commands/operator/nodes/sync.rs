@@ -15,7 +15,7 @@ use commands::options::values::{name, reason};
 use commands::text::{Columns, field, pluralize, sentence};
 use http::Method;
 use kernel::base::plain;
-use kernel::members::labels::WEIGHT;
+use kernel::model::members::labels::WEIGHT;
 use serde_json::Value;
 
 use super::cut_off::check_end;

@@ -16,10 +16,8 @@ use kernel::NodeId;
 use kernel::base::limits::REASON_CHARS;
 use kernel::base::plain;
 use kernel::base::text::decode;
-use kernel::checks::exchange::{Reply, Request, Seed, Transport};
-use kernel::checks::hop::Redirects;
-use kernel::checks::instructions::REDIRECTS;
-use kernel::checks::service::{Endpoint, Service, ServiceError};
+use kernel::model::checks::instructions::REDIRECTS;
+use kernel::model::checks::{Endpoint, Redirects, Reply, Request, Seed, Service, ServiceError, Transport};
 use probe::Prober;
 
 use crate::commands::check::redirect_target;

@@ -8,13 +8,12 @@ use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
 use commands::options::confirm::AcceptOptions;
 use commands::options::connection::ConnectionOptions;
-use commands::options::values::reason;
-use commands::options::values::time_text;
+use commands::options::values::{reason, time_text};
 use commands::owner::earnings::local_zone;
 use commands::text::{Columns, field, pairs, pluralize, sentence, time, write_note};
 use http::Method;
-use kernel::points::amounts::MAX_DECIMALS;
-use kernel::points::payout::PayoutError;
+use kernel::model::points::PayoutError;
+use kernel::model::points::amounts::MAX_DECIMALS;
 use serde_json::Value;
 
 use super::{

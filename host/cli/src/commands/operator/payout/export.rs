@@ -10,8 +10,8 @@ use clap::{Args, ValueEnum};
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{field, note, pluralize, write_note};
-use kernel::points::address::PayoutAddress;
-use kernel::points::amounts::{AmountError, MAX_DECIMALS, Price, Sheet};
+use kernel::model::points::amounts::MAX_DECIMALS;
+use kernel::model::points::{AmountError, PayoutAddress, Price, Sheet};
 use serde::Serialize;
 
 use self::files::Written;

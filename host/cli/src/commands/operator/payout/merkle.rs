@@ -1,7 +1,7 @@
 //! The `StandardMerkleTree` of OpenZeppelin for leaves of the types `address` and `uint256`, and its file.
 
 use kernel::base::format;
-use kernel::points::address::PayoutAddress;
+use kernel::model::points::PayoutAddress;
 use serde::Serialize;
 use sha3::{Digest as _, Keccak256};
 

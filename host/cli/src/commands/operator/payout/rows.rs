@@ -6,8 +6,8 @@ use api::view::{PayoutPreview, PayoutRowView, PayoutView};
 use commands::client::pages::List;
 use commands::client::{ApiClient, decode};
 use commands::failure::Failure;
-use kernel::points::address::PayoutAddress;
-use kernel::points::payout::{PayoutRow, rows_digest};
+use kernel::model::points::{PayoutAddress, PayoutRow};
+use kernel::rules::points::payout::rows_digest;
 use kernel::{Digest, Points};
 use serde_json::Value;
 

@@ -1,8 +1,7 @@
 //! The files that say what each address gets from a payout. Everything here is a pure function of the sheet.
 
 use kernel::base::plain;
-use kernel::points::address::PayoutAddress;
-use kernel::points::amounts::{Line, Sheet};
+use kernel::model::points::{Line, PayoutAddress, Sheet};
 use serde_json::{Map, Value, json};
 
 /// The most transfers that Safe's app "CSV Airdrop" reads from one file. It accepts 501 pieces between line ends, and counts
@@ -78,8 +77,7 @@ pub fn safe_files(sheet: &Sheet, erc20: Option<&PayoutAddress>) -> Vec<String> {
 
 #[cfg(test)]
 pub(super) mod tests {
-    use kernel::points::amounts::{Basis, Decimals, Due, Price};
-    use kernel::points::payout::PayoutRow;
+    use kernel::model::points::{Basis, Decimals, Due, PayoutRow, Price};
     use kernel::{NodeId, Points};
 
     use super::*;

@@ -17,8 +17,8 @@ use commands::options::values::reason;
 use commands::text::{field, note, sentences};
 use futures_util::future::select_all;
 use http::Method;
-use kernel::checks::CheckMode;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::CheckMode;
+use kernel::model::policies::Slot;
 use serde_json::{Value, json};
 
 use super::approve::{signers_line, with_approve_hint};

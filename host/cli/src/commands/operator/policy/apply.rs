@@ -21,7 +21,7 @@ use commands::options::publicity::PublicityOptions;
 use commands::options::values::reason;
 use commands::text::{note, pairs, sentences};
 use kernel::base::limits::NOTICE_ROUNDS;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde_json::{Value, json};
 
 use self::compare::{FilePolicy, SlotPlan, SlotState, compare};

@@ -12,7 +12,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::slot;
 use commands::signed::{SignOptions, approval_text};
 use commands::text::{NONE, field, note};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, IdPrefix};
 
 use super::status::policies_of_slot;

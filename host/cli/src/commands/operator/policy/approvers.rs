@@ -16,7 +16,7 @@ use commands::signed::{SignOptions, approvers_text};
 use commands::text::note;
 use http::Method;
 use kernel::base::limits::APPROVERS;
-use kernel::policies::approval::{Approver, Scope};
+use kernel::model::approvals::{Approver, Scope};
 
 use crate::commands::operator::operators::holder_name;
 
@@ -185,7 +185,7 @@ fn approver(text: &str) -> Result<Approver, String> {
 
 /// Finds mistakes before people are asked for their signatures. The cluster checks the list again.
 fn check_list(threshold: u32, approvers: &[Approver]) -> Result<(), Failure> {
-    let list = kernel::policies::approval::Approvers { version: 0, threshold, keys: approvers.into(), scopes: None };
+    let list = kernel::model::approvals::Approvers { version: 0, threshold, keys: approvers.into(), scopes: None };
     list.check().map_err(|_| {
         let count = approvers.len();
         Failure::usage(

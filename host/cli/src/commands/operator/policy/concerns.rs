@@ -6,7 +6,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::options::confirm::AcceptOptions;
 use commands::text::{field, note, sentences};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// A line for each concern and warning. `slot` is named if a command is about several.
 pub fn concerns_text(concerns: &[PolicyConcern], slot: Option<Slot>) -> String {

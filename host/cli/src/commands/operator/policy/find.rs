@@ -11,7 +11,7 @@ use commands::failure::Failure;
 use commands::text::field;
 use kernel::IdPrefix;
 use kernel::base::text::trim_copied;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use super::status::policies_of_slot;
 

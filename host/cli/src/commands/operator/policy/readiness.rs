@@ -10,7 +10,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use commands::text::{name_or_key, note, pluralize};
 use kernel::base::limits::STAGE_S;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use super::status::policies_of_slot;
 

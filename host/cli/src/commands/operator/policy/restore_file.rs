@@ -11,7 +11,7 @@ use commands::options::values::slot;
 use commands::text::{field, note};
 use config::{Component, PolicySource};
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde_json::{Value, json};
 
 use super::upload::download_component;

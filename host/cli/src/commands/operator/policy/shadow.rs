@@ -8,7 +8,7 @@ use commands::options::connection::ConnectionOptions;
 use commands::options::values::{reason, require_round_slot, slot};
 use commands::text::{Columns, field, pluralize, sentences, short};
 use http::Method;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde::de::IgnoredAny;
 
 use super::activate::handover_text;

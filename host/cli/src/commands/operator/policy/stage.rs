@@ -18,8 +18,8 @@ use commands::options::values::slot;
 use commands::text::{field, note, pairs, pluralize, sentences, short};
 use config::json::ConfigInput;
 use kernel::base::limits::CANDIDATES;
-use kernel::checks::secret::PLACEHOLDER;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
+use kernel::observe::checks::secret::PLACEHOLDER;
 use kernel::replay::dry_run::FEW_ROUNDS;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@ use clap::Args;
 use commands::failure::Failure;
 use commands::options::source::ReadOptions;
 use commands::text::{Columns, field, short};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use super::readiness::{node_name, nodes};
 

@@ -4,7 +4,7 @@ use api::view::{ChangeView, Changes, ReplacedPolicy};
 use commands::client::ApiClient;
 use commands::failure::Failure;
 use kernel::RoundId;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 /// Most pages of the change log that are read.
 const MAX_PAGES: usize = 100;
@@ -13,7 +13,7 @@ const KINDS: [&str; 3] = ["activation", "rollback", "automatic_rollback"];
 /// An activation or a rollback, as it was scheduled. It may have been cancelled since.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PolicySwitch {
-    /// Digest of the policy that was active then, or [`kernel::policies::NEUTRAL`].
+    /// Digest of the policy that was active then, or [`kernel::policies::NEUTRAL`](kernel::rules::policies::NEUTRAL).
     pub from: String,
     pub to: String,
     /// The first round of the new policy.

@@ -1,6 +1,7 @@
 //! Pools whose members have their own schemes, names and weights.
 
 use api::view::AddressFamily;
+use kernel::model::checks::Transport;
 
 use super::super::format::has_same_list;
 use super::*;
@@ -101,8 +102,7 @@ fn an_upstream_of_nginx_has_one_scheme_and_one_name() {
         "server 192.0.2.1:80; # a.org\nserver 192.0.2.1:8080; # d.org\nserver 192.0.2.3:80; # m-3\n"
     );
 
-    let secure =
-        Layout { scheme: Some(kernel::checks::exchange::Transport::Https), name: Some("b.org".into()), ..nginx };
+    let secure = Layout { scheme: Some(Transport::Https), name: Some("b.org".into()), ..nginx };
     assert_eq!(lines(&secure, &mixed()), "server [2001:db8::2]:443; # b.org\n");
 }
 

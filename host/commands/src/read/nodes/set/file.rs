@@ -6,7 +6,7 @@ use std::path::Path;
 use api::view::{LabelRowBody, LabelValue};
 use config::json::{check_documents, explain_error};
 use kernel::base::plain;
-use kernel::members::labels::check_key;
+use kernel::model::members::labels::check_key;
 use serde_json::value::RawValue;
 
 use crate::failure::Failure;

@@ -7,7 +7,7 @@ use api::view::{LabelChangeView, LabelTableBody, LabelsSet, Lists};
 use clap::Args;
 use http::Method;
 use kernel::base::plain;
-use kernel::members::labels::WEIGHT;
+use kernel::model::members::labels::WEIGHT;
 use serde_json::{Value, json};
 
 use super::file::LabelFile;

@@ -1,6 +1,7 @@
 //! A cluster whose supers sign real partial reports, with its log.
 
 use super::*;
+use crate::Amount;
 
 /// Counts misses in its memory, and bans for the third one.
 pub(super) const BAN: &str = "keeps:3,5";

@@ -2,17 +2,15 @@
 
 use super::cluster::{BAN, REWARD};
 use super::*;
-use crate::checks::CheckMode;
-use crate::checks::report::CheckColumns;
-use crate::checks::tests::{NOT_FOUND, PASSED, checked};
-use crate::members::Member;
-use crate::members::list::key_of;
-use crate::members::list::rows::{InputRow, prepare};
-use crate::policies::PolicyRow;
-use crate::policies::interface::Slot;
+use crate::model::checks::{CheckColumns, CheckMode};
+use crate::model::members::Member;
+use crate::model::policies::{PolicyRow, Slot};
+use crate::observe::checks::tests::{NOT_FOUND, PASSED, checked};
 use crate::replay::backtest::{Recording, Run, Score};
 use crate::replay::shadow::Shadow;
 use crate::replay::simulation::Rules;
+use crate::rules::members::list::key_of;
+use crate::rules::members::list::rows::{InputRow, prepare};
 use crate::transcripts::world::{World, policy};
 
 fn listed(name: &str) -> NodeId {

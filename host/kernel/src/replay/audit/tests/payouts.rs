@@ -1,11 +1,10 @@
 //! Tests the audit of stored payouts.
 
 use crate::Points;
-use crate::points::address::PayoutAddress;
-use crate::points::payout::tests::{close, close_with, rate, return_rows, with_address};
-use crate::points::payout::{Payout, PayoutRequest, PayoutRow};
+use crate::model::access::signed::tests::id;
+use crate::model::points::{Payout, PayoutAddress, PayoutRequest, PayoutRow};
 use crate::replay::audit::{Auditor, Stop};
-use crate::signed_requests::tests::id;
+use crate::rules::points::payout::tests::{close, close_with, rate, return_rows, with_address};
 
 #[test]
 fn an_audit_finds_every_change_of_a_stored_payout() {

@@ -2,13 +2,9 @@
 
 use super::*;
 use crate::base::envelope::ATTESTATION_TYPE;
-use crate::checks::pool_basis::PoolBasis;
-use crate::records::certificate::Verdict;
-use crate::records::order::{Order, SubmittedRecord};
-use crate::records::record::Record;
-use crate::records::seal::Seal;
-use crate::records::validators::PolicyReadiness;
+use crate::model::records::{Order, PolicyReadiness, Record, Seal, SubmittedRecord, Verdict};
 use crate::replay::backtest::signing::{NeedsMembers, PastBatch};
+use crate::rules::checks::pool_basis::PoolBasis;
 
 impl Cluster {
     fn activate_signing(&mut self, name: &str) {

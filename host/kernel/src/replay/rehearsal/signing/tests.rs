@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::Settings;
-use crate::policies::interface::{Description, FaultKind};
-use crate::records::review::tests::Picky;
-use crate::records::tests::{key, order, seal, submitted, world};
+use crate::model::policies::{Description, FaultKind};
+use crate::model::records::review::tests::Picky;
+use crate::rules::records::tests::{key, order, seal, submitted, world};
 
 /// Orders the bodies in one command, seals them with these codes, and tries [`Picky`].
 fn rehearse(bodies: &[&str], codes: &[u16], kind: FaultKind, has_time: bool) -> Vec<SigningConcern> {

@@ -1,5 +1,6 @@
 use std::collections::BTreeSet;
 
+use kernel::model::members::ReadingNames;
 use kernel::{ClusterId, RoundId};
 use net::keys::NodeKey;
 use net::known_peers::{RoundTiming, SuperList};
@@ -48,7 +49,7 @@ fn welcome(observers: u32) -> Welcome {
         policies: None,
         time_ms: None,
         public_url: None,
-        reading_names: kernel::readings::ReadingNames::default(),
+        reading_names: ReadingNames::default(),
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use api::problem::Problem;
 use api::view::Percent;
 use axum::extract::State;
-use kernel::members::Member;
+use kernel::model::members::Member;
 use kernel::{MemberNumber, NodeId, RoundId, State as Cluster};
 use rest::input::{QueryParams, ReadLevel};
 use serde::{Deserialize, Serialize};

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 
 use api::view::{HorizonScore, ScoredConstants};
-use kernel::members::reliability::{HORIZON_HOURS, MILLION, Prior};
+use kernel::model::members::Prior;
+use kernel::model::members::reliability::forecast::{HORIZON_HOURS, MILLION};
 
 use super::Case;
 

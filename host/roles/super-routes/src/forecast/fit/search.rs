@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kernel::Settings;
-use kernel::members::reliability::{FailureRate, Prior};
+use kernel::model::members::{FailureRate, Prior};
 
 use super::Case;
 use super::score::log_loss;

@@ -4,12 +4,10 @@ use std::net::IpAddr;
 
 use api::pool::{active_transport, url_of};
 use api::view::{AddressFamily, EndpointOrigin, PoolCandidate, PoolEntryView, non_empty};
-use kernel::checks::CheckMode;
-use kernel::checks::exchange::Transport;
-use kernel::checks::pool::{PASS_ROUNDS, PoolEntry};
-use kernel::checks::service::{Endpoint, Host};
-use kernel::members::Member;
-use kernel::members::labels::LabelFilter;
+use kernel::model::checks::pool::PASS_ROUNDS;
+use kernel::model::checks::{CheckMode, Endpoint, Host, Transport};
+use kernel::model::members::{LabelFilter, Member};
+use kernel::rules::checks::pool::PoolEntry;
 use kernel::{Digest, NodeId, State};
 
 use crate::nodes::labels::LabelFilters;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::view::Payment;
 use kernel::NodeId;
-use kernel::points::payout::PayoutRow;
-use kernel::points::payout::coverage::{Candidate, Coverage};
+use kernel::model::points::PayoutRow;
+use kernel::rules::points::payout::coverage::{Candidate, Coverage};
 use store::{Store, StoreError};
 
 use super::MAX_JSON_SUMS;

@@ -8,10 +8,10 @@ use api::problem::Problem;
 use api::view::{ClosePayoutBody, MembersAndPoints, PayoutAnswer, PayoutPreview, PayoutView};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::points::amounts::{Basis, Decimals, MAX_DECIMALS, Price};
-use kernel::points::payout::{self, CutOff, Payout, PayoutPlan, PayoutRequest};
-use kernel::{Digest, Reply};
+use kernel::model::points::amounts::MAX_DECIMALS;
+use kernel::model::points::{Basis, CutOff, Decimals, Payout, PayoutRequest, Price};
+use kernel::rules::points::payout::{self, PayoutPlan};
+use kernel::{Digest, Reply, State as Cluster};
 use rest::parameters::{DryRunQuery, PreviewBody};
 use supernode::SuperPart;
 

@@ -3,8 +3,8 @@
 use api::problem::Problem;
 use api::view::{PayoutPreview, PayoutWarning};
 use kernel::State as Cluster;
-use kernel::points::payout::last_paid::Search;
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::points::{Payout, PayoutRow};
+use kernel::rules::points::payout::last_paid::Search;
 use rest::store_failed;
 use store::Store;
 

@@ -4,10 +4,8 @@ use api::problem::{Code, Problem};
 use api::view::{PayoutView, PayoutWarning, ReturnAnswer, ReturnPayoutBody};
 use axum::extract::State;
 use axum::http::StatusCode;
-use kernel::State as Cluster;
-use kernel::points::address::PayoutAddress;
-use kernel::points::payout::{Payout, PayoutRow, Share};
-use kernel::{Operation, Rejection, Reply};
+use kernel::model::points::{Payout, PayoutAddress, PayoutRow, Share};
+use kernel::{Operation, Rejection, Reply, State as Cluster};
 use rest::input::ReadLevel;
 use rest::parameters::{DryRunQuery, PreviewBody};
 

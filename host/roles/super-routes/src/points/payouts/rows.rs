@@ -16,7 +16,7 @@ use axum::response::{IntoResponse as _, Response};
 use kernel::NodeId;
 use kernel::base::plain;
 use kernel::base::text::trim_copied;
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::points::{Payout, PayoutRow};
 use rest::access::Caller;
 use rest::input::QueryParams;
 use rest::list_query;

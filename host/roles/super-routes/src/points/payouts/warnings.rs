@@ -6,8 +6,7 @@ use api::period::Period;
 use api::view::PayoutWarning;
 use kernel::State as Cluster;
 use kernel::base::format::pluralize;
-use kernel::points::amounts::{Basis, Price, Sheet};
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::points::{Basis, Payout, PayoutRow, Price, Sheet};
 
 /// Warnings about a planned payout that need no rows.
 pub fn about_terms(state: &Cluster, payout: &Payout, now_ms: u64) -> Vec<PayoutWarning> {

@@ -1,5 +1,5 @@
 use api::text::format_utc;
-use kernel::operator::page::PageChange;
+use kernel::model::settings::page::PageChange;
 use kernel::{Operation, Settings};
 
 use super::*;

@@ -7,9 +7,8 @@ use api::action::{Action, Hint, Machine};
 use api::hint;
 use api::view::Alert;
 use kernel::base::format::pluralize;
-use kernel::checks::CheckMode;
-use kernel::checks::pool::PASS_ROUNDS;
-use kernel::checks::result::{HostReason, Verdict};
+use kernel::model::checks::pool::PASS_ROUNDS;
+use kernel::model::checks::{CheckMode, HostReason, Verdict};
 
 use super::Wording;
 use crate::checks::facts::{CheckProblem, OutcomeCounts, Reason};

@@ -4,7 +4,7 @@ use api::action::ActionKind::{ApproveChange, CheckConfig, RestoreComponentFile, 
 use api::action::{Action, Hint, Machine};
 use api::hint;
 use api::view::{Alert, AlertCode};
-use kernel::operator::config_file::Hold;
+use kernel::rules::settings::config_file::Hold;
 use server::NotLoaded;
 
 use super::Wording;

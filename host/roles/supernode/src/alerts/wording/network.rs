@@ -6,7 +6,7 @@ use api::hint;
 use api::view::{Alert, AlertCode, GroupCount, lost_history_hint, since_clause};
 use kernel::Super;
 use kernel::base::format::pluralize;
-use kernel::round::link::{Path, PathState};
+use kernel::observe::rounds::link::{Path, PathState};
 
 use super::Wording;
 use crate::alerts::decisions::{SuspectCause, SuspectRounds};

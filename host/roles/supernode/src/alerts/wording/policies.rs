@@ -4,8 +4,8 @@ use api::action::ActionKind::*;
 use api::hint;
 use api::view::{Alert, AlertCode, HeldMember};
 use kernel::base::format::pluralize;
-use kernel::policies::FuelUse;
-use kernel::settlement::deductions::LargeDeductions;
+use kernel::model::policies::FuelUse;
+use kernel::model::rounds::LargeDeductions;
 
 use super::Wording;
 use crate::alerts::decisions::{FailingPolicy, HeldMoves, HighFuel, StoppedPay, UnreadyPolicy};

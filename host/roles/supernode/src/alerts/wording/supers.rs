@@ -8,7 +8,7 @@ use api::hint;
 use api::text::format_utc;
 use api::view::{Alert, AlertCode, HistoryReach};
 use kernel::base::format::{format_duration, pluralize};
-use kernel::signed_requests::forgery::Forgery;
+use kernel::model::access::Forgery;
 use net::listen::certificate::ServedCertificate;
 use raft::{DistantMember, Exclusion, Member};
 

@@ -1,9 +1,8 @@
 use api::view::Alert;
-use kernel::checks::failure::{CommonCause, Failure};
-use kernel::members::facts::LastSeen;
-use kernel::members::list::rows::{InputRow, prepare};
-use kernel::round::blame::Excuse;
-use kernel::round::facts::RoundFacts;
+use kernel::model::checks::{CommonCause, Failure};
+use kernel::model::members::facts::LastSeen;
+use kernel::model::rounds::{Excuse, Indexed, RoundFacts};
+use kernel::rules::members::list::rows::{InputRow, prepare};
 use kernel::{Digest, Operation, Settings};
 
 use super::*;
@@ -250,7 +249,7 @@ fn failures_at_another_address_are_not_blamed_on_the_super() {
         disagreement(&state, checked, Seat(0), &checked.checks.seats[0].1).unwrap().alert().hint
     };
     assert!(hint(&checked).contains("clock"));
-    let tried = (0..4).map(|index| kernel::round::Indexed { index, value: kernel::Ip::V6([1; 16]) });
+    let tried = (0..4).map(|index| Indexed { index, value: kernel::Ip::V6([1; 16]) });
     checked.checks.seats[0].1.addresses = Some(tried.collect());
     assert!(hint(&checked).contains("`follower.connect_from`"));
 }

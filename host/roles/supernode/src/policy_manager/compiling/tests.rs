@@ -4,7 +4,7 @@ use std::path::Path;
 
 use config::Config;
 use futures_util::FutureExt as _;
-use kernel::policies::interface::LimitSettings;
+use kernel::model::policies::LimitSettings;
 use kernel::{FeatureLevel, Settings, testing};
 use local::tasks::Tasks;
 use net::keys::NodeKey;

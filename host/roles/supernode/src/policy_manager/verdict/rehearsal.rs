@@ -5,11 +5,10 @@ use std::time::Instant;
 
 use api::kinds::ConcernKind;
 use api::view::{PolicyConcern, PolicyVerdict, Rehearsed};
-use kernel::policies::PolicyRow;
-use kernel::policies::interface::{Call, Description, Evaluation, Judgement, Policy, Reward, Slot};
-use kernel::records::fee::FeeChange;
+use kernel::model::policies::{Call, Description, Evaluation, Judgement, Policy, PolicyRow, Reward, Slot};
 use kernel::replay::rehearsal::signing::{SignedRecord, SigningConcern, SigningRehearsal};
 use kernel::replay::rehearsal::{Concern, NoAnswer, Rehearsal};
+use kernel::rules::records::fee::FeeChange;
 use kernel::{Command, Digest, RoundId, State};
 use policy::{REHEARSAL_TIME, RehearsalResult, SyntheticRehearsal};
 use store::{Store, StoreError};
@@ -232,11 +231,10 @@ impl Policy for PatientPolicy<'_> {
 mod tests {
     use std::sync::atomic::AtomicUsize;
 
-    use kernel::Settings;
-    use kernel::policies::interface::{Fault, FaultKind};
+    use kernel::model::policies::{Fault, FaultKind};
+    use kernel::model::rounds::Presence;
     use kernel::replay::rehearsal::PAY_DAY_ROUND;
-    use kernel::round::Presence;
-    use kernel::testing;
+    use kernel::{Settings, testing};
 
     use super::*;
     use crate::test_cluster::{TestCluster, TestPolicy};

@@ -1,4 +1,4 @@
-//! The signs of [lost history](kernel::supers::restore::hold) in a validator's hello.
+//! The signs of [lost history](kernel::restore::hold) in a validator's hello.
 
 use api::action::ActionKind;
 use api::view::lost_history_hint;

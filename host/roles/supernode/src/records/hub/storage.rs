@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use api::directory::{Directory, same_cluster_id};
 use kernel::base::limits::ANCESTORS;
-use kernel::records::certificate::Certificate;
-use kernel::records::copies::{Copies, StorageReport};
-use kernel::records::deletion_log::DeletionLog;
-use kernel::records::past::RecordFacts;
-use kernel::records::set_import::KeyConflict;
-use kernel::time::clock::OwnClock;
+use kernel::model::records::{Certificate, RecordFacts};
+use kernel::rules::records::copies::{Copies, StorageReport};
+use kernel::rules::records::deletion_log::DeletionLog;
+use kernel::rules::records::set_import::KeyConflict;
+use kernel::rules::time::clock::OwnClock;
 use kernel::{Command, NodeId, State};
 use wire::records::ValidatorHello;
 

@@ -3,14 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use kernel::policies::interface::Slot;
-use kernel::policies::upload::is_large;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::fee::RecordFee;
-use kernel::records::order::Batch;
-use kernel::records::past::PastRecords;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::records::validators::Validators;
+use kernel::model::policies::Slot;
+use kernel::model::records::{Batch, PastRecords, SealedBatch, Validators};
+use kernel::rules::policies::upload::is_large;
+use kernel::rules::records::attempts::LostAttempts;
+use kernel::rules::records::fee::RecordFee;
 use kernel::{Digest, FeatureLevel, LogIndex, State};
 use tokio::sync::mpsc;
 use wire::records::{OpenBatch, SigningSetup, ToValidator};

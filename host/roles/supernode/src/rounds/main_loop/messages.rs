@@ -1,7 +1,7 @@
 //! Handles what arrives from followers' streams.
 
-use kernel::members::HelloRejection;
-use kernel::round::walk::MessageResult;
+use kernel::model::members::HelloRejection;
+use kernel::observe::rounds::walk::MessageResult;
 use kernel::{Command, NodeId, ProtocolVersion, ReportOutdated};
 use wire::message::{FromFollower, ToFollower};
 

@@ -1,8 +1,7 @@
 //! Notifies the observer and the metrics when the stream of a follower begins or ends.
 
 use kernel::NodeId;
-use kernel::members::HelloRejection;
-use kernel::members::admission::AdmissionError;
+use kernel::model::members::{AdmissionError, HelloRejection};
 
 use super::Supernode;
 

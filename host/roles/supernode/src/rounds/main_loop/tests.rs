@@ -3,10 +3,9 @@
 use std::future::poll_fn;
 
 use futures_util::FutureExt as _;
-use kernel::members::HelloRejection;
-use kernel::members::admission::{AdmissionError, Terms};
-use kernel::policies::interface::{Description, Slot};
-use kernel::round::Presence;
+use kernel::model::members::{AdmissionError, HelloRejection, Intent, Terms};
+use kernel::model::policies::{Description, Slot};
+use kernel::model::rounds::Presence;
 use kernel::testing::{self, PolicyUpload};
 use kernel::{Digest, FeatureLevel, Operation, ProtocolVersion, SettingChange, Settings, Term};
 use net::listen::Limits;
@@ -15,7 +14,7 @@ use prometheus_client::metrics::counter::Counter;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use wire::message::{
-    FromFollower, GoodbyeAnswer, Hello, Intent, Ping, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind,
+    FromFollower, GoodbyeAnswer, Hello, Ping, Policies as SentPolicies, RefusalMessage, Role, ScheduledKind,
     SlotPolicies, ToFollower, Welcome,
 };
 

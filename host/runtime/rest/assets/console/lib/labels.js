@@ -1,12 +1,12 @@
 // The items of a label's value, which can be a list with commas.
 
-// The twin of `kernel/src/members/labels/items.rs`: the comma in "Korea, Republic of" separates nothing.
+// The twin of `kernel/src/model/members/labels/items.rs`: the comma in "Korea, Republic of" separates nothing.
 const NAME_ENDING = /(^| )(of|the|rep\.)$/i;
 const NAME_WITH_COMMA =
   /(^| )(bonaire,sa?int eustatius and saba|congo,(democratic )?republic|helena,ascension and tristan da cunha|korea,(north|republic|south)|micronesia,fed\. sts\.|palestinian territory,occupied|sar,china|taiwan,(province|republic) of china|venezuela,rb|virgin islands,(british|u\.s\.))$/i;
 const isOneName = (first, second) => first.length > 3 && (NAME_ENDING.test(second) || NAME_WITH_COMMA.test(`${first},${second}`));
 
-// The twins of `kernel/src/members/labels/normal.rs`: labels that look equal are equal.
+// The twins of `kernel/src/model/members/labels/normal.rs`: labels that look equal are equal.
 const visibleText = (text) => text.replace(/[\u00ad\u200b\u2060\ufeff]/g, "").normalize("NFC").replace(/\s+/g, " ");
 const normalItem = (item) => item.replace(/^([+-]?\d+)\.(?!000$)0+$/, "$1").toLowerCase().normalize("NFC").replaceAll(", ", ",");
 

@@ -1,7 +1,7 @@
 //! The leader records which super has proposed a command or a change of the group.
 
 use kernel::base::cbor::Codec as _;
-use kernel::operator::names::OperatorRole;
+use kernel::model::access::OperatorRole;
 use kernel::{AuthMethod, Author, ClusterEvent, Command, Digest, NodeId, Operate, Operation};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::Instant;

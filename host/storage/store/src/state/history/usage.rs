@@ -1,7 +1,7 @@
-//! Measures history for [`kernel::history_reach`].
+//! Measures history for [`kernel::history_reach`](kernel::replay::history_reach).
 
 use kernel::base::limits::CHUNK_BYTES;
-use kernel::history_reach::HistoryUsage;
+use kernel::replay::history_reach::HistoryUsage;
 use kernel::{Command, LogIndex};
 use redb::{ReadTransaction, ReadableDatabase as _, ReadableTable as _};
 

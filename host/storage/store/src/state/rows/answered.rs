@@ -1,6 +1,6 @@
 //! An operator's request with an idempotency key, and its answer.
 
-use kernel::operator::idempotency::AnsweredRequest;
+use kernel::model::access::AnsweredRequest;
 use kernel::{LogIndex, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 

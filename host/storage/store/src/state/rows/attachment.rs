@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kernel::machine::attachment::Attachment;
+use kernel::model::access::Attachment;
 use kernel::{LogIndex, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 

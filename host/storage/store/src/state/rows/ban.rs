@@ -1,6 +1,6 @@
 //! A ban with its grounds. It is stored until its member is removed, whatever the limit of history is.
 
-use kernel::settlement::grounds::BanRecord;
+use kernel::model::standing::BanRecord;
 use kernel::{NodeId, RoundId};
 use redb::{ReadableTable, WriteTransaction};
 
@@ -83,7 +83,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::settlement::grounds::Hits;
+    use kernel::model::standing::Hits;
     use kernel::{LogIndex, Move, MoveCause, RoundId, RowWrite, Standing};
 
     use super::*;

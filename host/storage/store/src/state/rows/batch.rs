@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kernel::RowWrite;
-use kernel::records::order::Batch;
+use kernel::model::records::Batch;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row, encode};
@@ -39,8 +39,7 @@ pub(crate) fn write(transaction: &WriteTransaction, number: u64, row: Option<&Ba
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::order::BatchEntry;
-    use kernel::records::seal::StoredSeal;
+    use kernel::model::records::{BatchEntry, StoredSeal};
     use kernel::{LogIndex, Points, RoundId};
 
     use super::*;

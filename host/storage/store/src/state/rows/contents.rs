@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kernel::RowWrite;
 use kernel::base::cbor::Codec as _;
-use kernel::records::order::BatchContents;
+use kernel::model::records::BatchContents;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row};

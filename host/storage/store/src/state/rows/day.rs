@@ -1,7 +1,7 @@
 //! The points of deleted rounds, added up per member. One sum covers the rounds of one day (UTC) under one reward
 //! policy, so that every point can still be traced to a policy. [Subtotals](super::subtotal) divide a day further.
 
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use kernel::{Digest, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadableTable, WriteTransaction};

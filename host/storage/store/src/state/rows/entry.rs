@@ -8,8 +8,8 @@
 use std::ops::RangeInclusive;
 
 use kernel::base::cbor::Codec as _;
-use kernel::records::order::Order;
-use kernel::round::PartialReport;
+use kernel::model::records::Order;
+use kernel::model::rounds::PartialReport;
 use kernel::{Command, Feature, FeatureLevel, LogIndex, Seat, Settle};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
@@ -22,8 +22,8 @@ use crate::error::StoreError;
 use crate::state::commit::AppliedCommand;
 use crate::state::history::Quota;
 use crate::state::rows::pack::{self, Packer};
-use crate::state::rows::settlement::Measurements;
-use crate::state::rows::{dictionary, pieces, settlement};
+use crate::state::rows::settlement::{self, Measurements};
+use crate::state::rows::{dictionary, pieces};
 
 const TABLE: &str = "entries";
 
@@ -237,8 +237,7 @@ pub(crate) fn drop_oldest(
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::order::SubmittedRecord;
-    use kernel::records::record::Record;
+    use kernel::model::records::{Record, SubmittedRecord};
 
     use super::*;
     use crate::disk::encoding::check;

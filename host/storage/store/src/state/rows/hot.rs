@@ -1,7 +1,7 @@
 //! The values of a member that can change in every round. One row has 256 members, so a settlement of ten thousand
 //! members rewrites only a few dozen rows.
 
-use kernel::members::Hot;
+use kernel::model::members::Hot;
 use kernel::{Feature, FeatureLevel, MemberNumber, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -45,13 +45,10 @@ pub(crate) fn write(
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::away::TimeAway;
-    use kernel::members::facts::LastSeen;
-    use kernel::members::reliability::Tally;
-    use kernel::members::{Absence, PendingBan, QueueState};
-    use kernel::round::Presence;
-    use kernel::round::blame::{Excuse, ExcuseKind};
-    use kernel::round::facts::{Condition, Observation, RoundFacts};
+    use kernel::model::members::facts::{LastSeen, TimeAway};
+    use kernel::model::members::reliability::Tally;
+    use kernel::model::members::{Absence, PendingBan, QueueState};
+    use kernel::model::rounds::{Condition, Excuse, ExcuseKind, Observation, Presence, RoundFacts};
     use kernel::{Points, RoundId, Standing};
 
     use super::*;

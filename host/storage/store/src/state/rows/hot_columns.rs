@@ -5,13 +5,10 @@
 //! that are nearly always absent follow as CBOR.
 
 use kernel::base::limits::BLOCK_MEMBERS;
-use kernel::members::away::TimeAway;
-use kernel::members::facts::LastSeen;
-use kernel::members::reliability::Tally;
-use kernel::members::{Absence, Hot, PendingBan, QueueState};
-use kernel::round::Presence;
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::facts::{Condition, Observation, RoundFacts};
+use kernel::model::members::facts::{LastSeen, TimeAway};
+use kernel::model::members::reliability::Tally;
+use kernel::model::members::{Absence, Hot, PendingBan, QueueState};
+use kernel::model::rounds::{Condition, Excuse, ExcuseKind, Observation, Presence, RoundFacts};
 use kernel::{Digest, MemberNumber, Points, RoundId, Standing};
 
 /// The first byte. A block of an earlier level is a CBOR list, which never begins with it.

@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use kernel::points::ledger::Account;
+use kernel::model::points::Account;
 use kernel::{LedgerLine, LogIndex, NodeId};
 use redb::{ReadableTable, WriteTransaction};
 

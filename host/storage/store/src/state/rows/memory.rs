@@ -1,8 +1,7 @@
 //! The memory that a policy has stored for 256 members, without further encoding.
 
 use kernel::RowWrite;
-use kernel::policies::MemoryPlace;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::{MemoryPlace, Slot};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::each_u64_row;

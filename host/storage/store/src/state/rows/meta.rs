@@ -56,10 +56,10 @@ pub(crate) fn read_applied(reader: &ReadTransaction) -> Result<LogIndex, StoreEr
 
 #[cfg(test)]
 mod tests {
-    use kernel::points::compensate::CompensationKeys;
-    use kernel::policies::interface::Tariff;
-    use kernel::records::order::Counters;
-    use kernel::round::SeatRow;
+    use kernel::model::points::CompensationKeys;
+    use kernel::model::policies::Tariff;
+    use kernel::model::records::Counters;
+    use kernel::model::rounds::SeatRow;
     use kernel::{ClusterId, FeatureLevel, Genesis, MemberNumber, Points, RoundId, Seat, Settings, Super, Term};
 
     use super::*;

@@ -5,7 +5,7 @@
 
 use std::ops::{Bound, ControlFlow};
 
-use kernel::members::outages::OutageRow;
+use kernel::model::members::OutageRow;
 use kernel::{LogIndex, MemberNumber, RowWrite};
 use redb::{ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 
@@ -119,7 +119,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::outages::{Outage, OutageCause, OutageKind};
+    use kernel::model::members::{Outage, OutageCause, OutageKind};
     use kernel::{FeatureLevel, Meta, RoundId, RoundRecord};
 
     use super::*;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use kernel::policies::upload::is_large;
+use kernel::rules::policies::upload::is_large;
 use kernel::{Command, Digest, Feature, FeatureLevel, LogIndex};
 use redb::{Database, ReadTransaction, ReadableDatabase as _, ReadableTable, WriteTransaction};
 

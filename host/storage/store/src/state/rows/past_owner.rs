@@ -2,7 +2,7 @@
 //!
 //! They share the table and the lifetime of [past members](super::past_member), with three rows for each.
 
-use kernel::members::owner::past::PastOwner;
+use kernel::model::members::PastOwner;
 use kernel::{Command, Feature, FeatureLevel, LogIndex, Meta, NodeId};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 

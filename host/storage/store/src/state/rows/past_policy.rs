@@ -1,6 +1,6 @@
 //! Policies that the state has dropped. Past decisions are explained and repeated with them.
 
-use kernel::policies::PolicyRow;
+use kernel::model::policies::PolicyRow;
 use kernel::{Digest, LogIndex};
 use redb::{ReadableTable, ReadableTableMetadata, WriteTransaction};
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use kernel::RowWrite;
-use kernel::members::reliability::PastBlock;
+use kernel::model::members::PastBlock;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row, encode};

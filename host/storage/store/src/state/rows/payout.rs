@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use kernel::points::payout::{Payout, PayoutRow};
+use kernel::model::points::{Payout, PayoutRow};
 use kernel::{Digest, NodeId, RowWrite};
 use redb::{ReadTransaction, ReadableTable as _, WriteTransaction};
 
@@ -142,8 +142,7 @@ impl Store {
 
 #[cfg(test)]
 mod tests {
-    use kernel::points::address::PayoutAddress;
-    use kernel::points::payout::Share;
+    use kernel::model::points::{PayoutAddress, Share};
     use kernel::{LogIndex, Points, RoundId};
 
     use super::*;

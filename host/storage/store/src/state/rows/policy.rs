@@ -1,6 +1,6 @@
 //! A policy that is staged or in use.
 
-use kernel::policies::PolicyRow;
+use kernel::model::policies::PolicyRow;
 use kernel::{Digest, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -30,7 +30,7 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &Digest, row: Option<&P
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::interface::{Description, Slot};
+    use kernel::model::policies::{Description, Slot};
     use kernel::{RoundId, Seat};
 
     use super::*;

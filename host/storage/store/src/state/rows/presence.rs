@@ -11,9 +11,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::{Range, RangeInclusive};
 
-use kernel::members::reliability::assumed_length_ms;
-use kernel::round::Presence;
-use kernel::round::facts::{Condition, ConditionCounts};
+use kernel::model::rounds::{Condition, ConditionCounts, Presence};
+use kernel::rules::members::reliability::assumed_length_ms;
 use kernel::{Feature, FeatureLevel, MemberNumber, RoundId, RoundRecord, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, ReadableTableMetadata as _, WriteTransaction};
@@ -494,8 +493,8 @@ fn read_days(reader: &ReadTransaction) -> Result<Vec<PresenceDay>, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::facts::RecordedFacts;
-    use kernel::round::GuardResult;
+    use kernel::model::members::RecordedFacts;
+    use kernel::model::rounds::GuardResult;
     use kernel::{FeatureLevel, Meta};
 
     use super::*;

@@ -58,7 +58,7 @@ pub(crate) fn write_all(
 
 #[cfg(test)]
 mod tests {
-    use kernel::members::{ClaimAnswer, LastClaim, Profile};
+    use kernel::model::members::{ClaimAnswer, LastClaim, Profile};
     use kernel::{Amount, Claimed, Ip, MemberNumber, Points, ProtocolVersion, Rejection, RoundId};
     use redb::ReadableTableMetadata as _;
 

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use kernel::NodeId;
-use kernel::members::Profile;
+use kernel::model::members::Profile;
 use minicbor::bytes::ByteVec;
 use redb::{ReadableTable, ReadableTableMetadata as _, WriteTransaction};
 

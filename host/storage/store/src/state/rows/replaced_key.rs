@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use kernel::members::admission::KeyStatus;
+use kernel::model::members::KeyStatus;
 use kernel::{LogIndex, MemberNumber, NodeId, RoundId, RowWrite};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};

@@ -3,13 +3,11 @@
 
 mod selection;
 
-use kernel::members::facts::RecordedFacts;
-use kernel::round::facts::RoundFacts;
-use kernel::settlement::exceptions::Exception;
+use kernel::model::members::RecordedFacts;
+use kernel::model::rounds::{Exception, RoundFacts};
 use kernel::{Feature, FeatureLevel, LogIndex, MemberNumber, RoundId, RoundRecord};
 use minicbor::{Decode, Encode};
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
-pub(crate) use selection::{SelectedRound, Selection};
 
 use crate::disk::encoding::{decode, encode};
 use crate::disk::file_format::HistoryBytes;
@@ -17,6 +15,8 @@ use crate::disk::tables::{COLUMNS, ROUNDS};
 use crate::error::StoreError;
 use crate::state::rows::columnar::{self, Column, LazyReader};
 use crate::state::rows::pack::Packer;
+
+pub(crate) use selection::{SelectedRound, Selection};
 
 const TABLE: &str = "rounds";
 
@@ -225,8 +225,8 @@ fn oldest_up_to(
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use kernel::policies::interface::{Fault, FaultKind, Slot};
-    use kernel::round::GuardResult;
+    use kernel::model::policies::{Fault, FaultKind, Slot};
+    use kernel::model::rounds::GuardResult;
     use kernel::{Points, SlotRecord, Term};
 
     use super::*;

@@ -10,10 +10,9 @@ mod tests;
 
 use kernel::base::cbor::Codec as _;
 use kernel::base::limits::SEATS;
-use kernel::checks::report::CheckColumns;
-use kernel::checks::result::CheckResult;
-use kernel::readings::{ReadingColumn, ReadingColumns, Reported};
-use kernel::round::{Bits, Indexed, PartialReport, Report};
+use kernel::model::checks::{CheckColumns, CheckResult};
+use kernel::model::members::{ReadingColumn, ReadingColumns, Reported};
+use kernel::model::rounds::{Bits, Indexed, PartialReport, Report};
 use kernel::{Answer, Settle};
 use minicbor::{Decode, Encode};
 

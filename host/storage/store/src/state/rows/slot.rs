@@ -1,8 +1,7 @@
 //! A slot: its active policy, its scheduled one, and its faults.
 
 use kernel::RowWrite;
-use kernel::policies::SlotRow;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::{Slot, SlotRow};
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row, encode};
@@ -42,7 +41,7 @@ pub(crate) fn write(transaction: &WriteTransaction, slot: Slot, row: &SlotRow) -
 
 #[cfg(test)]
 mod tests {
-    use kernel::policies::{ScheduledActivation, ShadowRun};
+    use kernel::model::policies::{ScheduledActivation, ShadowRun};
     use kernel::{LogIndex, RoundId};
 
     use super::*;

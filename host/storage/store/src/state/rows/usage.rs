@@ -1,6 +1,6 @@
 //! The number of records and bytes of an author in a day.
 
-use kernel::records::usage::{Usage, UsageKey};
+use kernel::model::records::{Usage, UsageKey};
 use kernel::{NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 

@@ -1,7 +1,7 @@
 //! The set of validators, in a single row.
 
 use kernel::RowWrite;
-use kernel::records::validators::Validators;
+use kernel::model::records::Validators;
 use redb::{ReadTransaction, WriteTransaction};
 
 use crate::disk::encoding::{decode, each_u64_row, encode};
@@ -26,7 +26,7 @@ pub(crate) fn write(transaction: &WriteTransaction, row: &Validators) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use kernel::records::validators::Validator;
+    use kernel::model::records::Validator;
 
     use super::*;
     use crate::disk::encoding::check;

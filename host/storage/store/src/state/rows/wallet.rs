@@ -1,6 +1,6 @@
 //! The balance of a key, and its last transfer.
 
-use kernel::points::ledger::Wallet;
+use kernel::model::points::Wallet;
 use kernel::{NodeId, RowWrite};
 use redb::{ReadTransaction, WriteTransaction};
 
@@ -30,7 +30,7 @@ pub(crate) fn write(transaction: &WriteTransaction, key: &NodeId, row: Option<&W
 
 #[cfg(test)]
 mod tests {
-    use kernel::points::ledger::LastTransfer;
+    use kernel::model::points::LastTransfer;
     use kernel::{Points, Transferred};
 
     use super::*;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::io::Read;
 use std::sync::Arc;
 
-use kernel::records::order::Batch;
-use kernel::supers::backup::inventory::KNOWN_ROOTS;
+use kernel::model::records::Batch;
+use kernel::restore::backup::inventory::KNOWN_ROOTS;
 use kernel::{RowWrite, State};
 use redb::TableHandle as _;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kernel::records::attempts::LostAttempts;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{BatchContents, SealedBatch};
+use kernel::rules::records::attempts::LostAttempts;
 use kernel::{Digest, LogIndex};
 use test_support::seeds;
 
@@ -45,7 +45,7 @@ impl ExpectedRecords {
     /// Checks that the file has all acknowledged data. Writes nothing.
     fn check(&mut self, records: &Records) -> Result<(), String> {
         let describe = |error: StoreError| format!("{error:?}");
-        let none = kernel::records::order::BatchContents::default();
+        let none = BatchContents::default();
         let with_other_root = |(batch, attempt): &(u64, u32)| PendingBatch {
             batch: *batch,
             attempt: *attempt,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use kernel::LogIndex;
-use kernel::records::attempts::LostAttempts;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
+use kernel::rules::records::attempts::LostAttempts;
 use redb::ReadableDatabase as _;
 use test_support::seeds;
 

@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kernel::records::filter::RecordFilter;
-use kernel::records::order::BatchContents;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{BatchContents, RecordSet, SealedBatch};
+use kernel::rules::records::filter::RecordFilter;
 use kernel::{Digest, LogIndex};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;

@@ -1,7 +1,7 @@
 //! Batches that are pruned, and then stored again.
 
-use kernel::records::filter::RecordFilter;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
+use kernel::rules::records::filter::RecordFilter;
 
 use super::{batches_of, found, open_with_buffer};
 use crate::records::rows;

@@ -1,10 +1,7 @@
 //! Searches against a scan of all batches, and the bodies of refused records.
 
-use kernel::records::certificate::Verdict;
-use kernel::records::filter::RecordFilter;
-use kernel::records::record::Record;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::{Record, RecordSet, SealedBatch, Verdict};
+use kernel::rules::records::filter::RecordFilter;
 use kernel::{Digest, LogIndex, NodeId};
 use proptest::prelude::{ProptestConfig, any};
 use proptest::proptest;

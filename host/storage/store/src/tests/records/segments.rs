@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use kernel::LogIndex;
-use kernel::records::sealed_batch::SealedBatch;
+use kernel::model::records::SealedBatch;
 use test_support::seeds;
 
 use super::{GENESIS, SMALL, batches_of, contents, open, root};

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use kernel::base::plain;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use crate::build::{BuildError, read};
 use crate::sources;

@@ -1,6 +1,6 @@
 use kernel::Digest;
-use kernel::policies::interface::{Column, Description, Members, RoundInput, Slot};
-use kernel::readings::{BOUND, MISSING};
+use kernel::model::members::readings::{BOUND, MISSING};
+use kernel::model::policies::{Column, Description, Members, RoundInput, Slot};
 use proptest::prelude::{Strategy, any};
 use proptest::{prop_assert_eq, proptest};
 

@@ -1,11 +1,11 @@
-//! Measures the disk of a backup before each write, for the rules of [`kernel::supers::backup::space`].
+//! Measures the disk of a backup before each write, for the rules of [`kernel::supers::backup::space`](kernel::restore::backup::space).
 
 use std::cell::Cell;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use kernel::supers::backup::space::{BackupDisk, Part};
+use kernel::restore::backup::space::{BackupDisk, Part};
 use local::disk_space::Space;
 
 /// A measurement allows at most this many bytes, because other programs write too.

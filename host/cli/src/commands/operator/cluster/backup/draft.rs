@@ -1,6 +1,7 @@
 //! Writes a backup under a temporary name: first the state, and then its records.
 
-use std::io::{self, BufReader, Write as _};
+use std::io;
+use std::io::{BufReader, Write as _};
 
 use commands::client::ApiClient;
 use commands::failure::Failure;
@@ -8,8 +9,8 @@ use commands::files::{Destination, Writer};
 use commands::progress::{BackupBar, download_line};
 use commands::records::backup_contents::backup_failure;
 use kernel::State;
-use kernel::supers::backup::inventory::Outcome;
-use kernel::supers::backup::space::Part;
+use kernel::restore::backup::inventory::Outcome;
+use kernel::restore::backup::space::Part;
 use store::Backup;
 
 use super::disk::{Disk, SPACE_HINT};

@@ -2,10 +2,10 @@
 //! order, so that a wrong clock cannot make a new backup look old. Files with other names are never deleted, nor are
 //! the backups of another cluster. The backups share their sealed records, which are in [`Packs`].
 
-use std::fs::{self, File, TryLockError};
-use std::io;
+use std::fs::{File, TryLockError};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use api::directory::Directory;
 use commands::failure::Failure;
@@ -13,9 +13,9 @@ use commands::progress::BackupBar;
 use commands::text::{note, pluralize};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use kernel::records::record_set::RecordSet;
-use kernel::supers::backup::inventory::Outcome;
-use kernel::supers::backup::rotation::{Grade, replaced, surplus};
+use kernel::model::records::RecordSet;
+use kernel::restore::backup::inventory::Outcome;
+use kernel::restore::backup::rotation::{Grade, replaced, surplus};
 use kernel::{ClusterId, State};
 use local::files::is_disk_full;
 use store::backup_records::Summary;
@@ -77,7 +77,7 @@ impl EarlierBackup {
     }
 }
 
-/// A rule of [`kernel::supers::backup::rotation`].
+/// A rule of [`kernel::supers::backup::rotation`](kernel::restore::backup::rotation).
 type Rule = fn(&[Grade], Grade, NonZeroUsize) -> Vec<usize>;
 
 impl BackupFolder {

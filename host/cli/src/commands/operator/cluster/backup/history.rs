@@ -1,4 +1,4 @@
-//! Finds out whether a folder has the cluster's history: see [`kernel::supers::backup::inventory`].
+//! Finds out whether a folder has the cluster's history: see [`kernel::supers::backup::inventory`](kernel::restore::backup::inventory).
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -6,9 +6,8 @@ use std::convert::Infallible;
 use commands::progress::progress_bar;
 use commands::records::backup_copy::{RecordSource, records_of};
 use commands::records::saved::ranges::incarnations;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::supers::backup::inventory::NewestBatch;
+use kernel::model::records::{RecordSet, SealedBatch};
+use kernel::restore::backup::inventory::NewestBatch;
 use kernel::{Digest, Genesis};
 
 pub(super) const OTHER_HISTORY: &str = "the folder has records of another history, which the cluster has lost";
@@ -17,7 +16,7 @@ pub(super) const OTHER_HISTORY: &str = "the folder has records of another histor
 pub(super) enum History {
     Same,
     Other,
-    /// See [`Outcome::Behind`](kernel::supers::backup::inventory::Outcome::Behind).
+    /// See [`Outcome::Behind`](kernel::restore::backup::inventory::Outcome::Behind).
     Behind,
     /// No validator has sent a batch of these incarnations.
     Unknown {

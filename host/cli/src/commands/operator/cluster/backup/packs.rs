@@ -4,16 +4,17 @@
 #[cfg(test)]
 mod tests;
 
-use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write as _};
+use std::fs::File;
+use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use commands::failure::Failure;
 use commands::progress::progress_bar;
 use commands::records::backup_contents::{CountedFile, count_intact, fault_lines};
 use commands::text::note;
-use kernel::records::record_set::RecordSet;
-use kernel::supers::backup::inventory::Inventory;
+use kernel::model::records::RecordSet;
+use kernel::restore::backup::inventory::Inventory;
 use local::files::{create_draft, create_private_dir, move_over};
 use store::backup_records::{
     PACK_EXTENSION, PACK_FOLDER, PACK_PREFIX, RecordFile, SECTION_START, Summary, write_frames,

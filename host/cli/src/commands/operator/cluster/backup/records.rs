@@ -12,11 +12,10 @@ use commands::progress::progress_bar;
 use commands::records::backup_contents::{count_intact, lacking_text};
 use commands::records::backup_copy::{RecordSource, records_of};
 use kernel::State;
-use kernel::records::record_set::RecordSet;
-use kernel::records::sealed_batch::SealedBatch;
-use kernel::supers::backup::inventory::{DueRecords, Inventory, Outcome, Source};
-use kernel::supers::backup::rotation::Grade;
-use kernel::supers::backup::space::Part;
+use kernel::model::records::{RecordSet, SealedBatch};
+use kernel::restore::backup::inventory::{DueRecords, Inventory, Outcome, Source};
+use kernel::restore::backup::rotation::Grade;
+use kernel::restore::backup::space::Part;
 use local::files::is_disk_full;
 use store::backup_records::{RecordFile, SECTION_START, Summary, write_frames};
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use api::text::shell_word;
 use commands::records::backup_contents::BackupContents;
 use commands::text::{note, pluralize};
-use kernel::records::record_set::RecordSet;
-use kernel::supers::backup::inventory::DueRecords;
+use kernel::model::records::RecordSet;
+use kernel::restore::backup::inventory::DueRecords;
 use serde_json::{Value, json};
 
 /// The sealed records that the state of a backup lists.

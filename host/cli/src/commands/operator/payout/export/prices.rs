@@ -3,7 +3,7 @@
 use api::view::{PayoutTerms, PayoutView};
 use commands::failure::Failure;
 use commands::text::pluralize;
-use kernel::points::amounts::{Basis, Decimals, Price};
+use kernel::model::points::{Basis, Decimals, Price};
 
 use super::Export;
 

@@ -1,7 +1,6 @@
 use api::view::{MembersAndPoints, PayoutView};
 use clap::{Command, FromArgMatches as _};
-use kernel::points::amounts::{Basis, Decimals};
-use kernel::points::payout::PayoutRow;
+use kernel::model::points::{Basis, Decimals, PayoutRow};
 use kernel::{NodeId, Points};
 
 use super::super::sheet::SAFE_HEADER;

@@ -12,7 +12,7 @@ use commands::client::ApiClient;
 use commands::failure::Failure;
 use config::{Component, PolicySource};
 use kernel::Digest;
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 
 use super::preview::Preview;
 use crate::commands::author::component::read_component;

@@ -10,7 +10,7 @@ use commands::options::publicity::PublicityOptions;
 use commands::progress::waiting_line;
 use commands::text::{field, pluralize, sentences, short};
 use config::{Component, builtin};
-use kernel::policies::interface::Slot;
+use kernel::model::policies::Slot;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -5,8 +5,8 @@ use api::text::set_command;
 use api::view::{PolicyConcern, SettingsView};
 use commands::text::sentences;
 use config::PolicyFile;
-use kernel::checks::CheckMode;
-use kernel::policies::interface::Slot;
+use kernel::model::checks::CheckMode;
+use kernel::model::policies::Slot;
 use serde::Serialize;
 
 use crate::commands::operator::policy::activate::mode_text;

@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use kernel::readings::{MISSING, ReadingColumn};
+use kernel::model::members::ReadingColumn;
+use kernel::model::members::readings::{MISSING, ONE};
 
 /// The unit of each name, in millionths.
 pub(super) type Units = BTreeMap<String, i64>;
@@ -14,7 +15,7 @@ pub(super) type Units = BTreeMap<String, i64>;
 pub(super) fn encode(mut columns: Vec<&mut ReadingColumn>) -> Units {
     let mut units = Units::new();
     for column in &columns {
-        let unit = units.entry(column.name.clone()).or_insert(kernel::readings::ONE);
+        let unit = units.entry(column.name.clone()).or_insert(ONE);
         for value in column.values.iter().filter(|value| **value != MISSING) {
             while value % *unit != 0 {
                 *unit /= 10;

@@ -1,6 +1,6 @@
-use kernel::checks::report::{CheckReport, PartialChecks};
-use kernel::readings::MISSING;
-use kernel::round::{SeatReport, SignedPartialReport};
+use kernel::model::checks::{CheckReport, PartialChecks};
+use kernel::model::members::readings::MISSING;
+use kernel::model::rounds::{SeatReport, SignedPartialReport};
 use kernel::{BanColumns, Digest, RewardColumns, Seat};
 
 use super::*;

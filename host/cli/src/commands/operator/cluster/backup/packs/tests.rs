@@ -1,5 +1,5 @@
 use kernel::Genesis;
-use kernel::supers::backup::inventory::DueRecords;
+use kernel::restore::backup::inventory::DueRecords;
 use kernel::testing::unsigned_batch;
 
 use super::*;

@@ -1,7 +1,5 @@
-use kernel::members::facts::RecordedFacts;
-use kernel::round::blame::{Excuse, ExcuseKind};
-use kernel::round::facts::{Condition, Observation, RoundFacts};
-use kernel::settlement::exceptions::Exception;
+use kernel::model::members::RecordedFacts;
+use kernel::model::rounds::{Condition, Exception, Excuse, ExcuseKind, Observation, RoundFacts};
 use kernel::{Feature, FeatureLevel, MemberNumber, RoundId, RoundRecord};
 
 use super::{SelectedRound, Selection};

@@ -1,0 +1,28 @@
+//! Below feature level 13, no member is marked as held. The held members are those whose requests were held last.
+
+use crate::model::members::Member;
+use crate::model::policies::Slot;
+use crate::{Effects, Feature, FeatureLevel, State};
+
+impl State {
+    pub(crate) fn held_last(&self) -> impl Fn(&Member) -> bool + use<> {
+        let mut latest = None;
+        if self.slot(Slot::Ban).row.has_held_moves {
+            latest = self.members.values().map(|member| member.hot.held_at).max();
+        }
+        move |member: &Member| member.hot.held_by.is_some() && Some(member.hot.held_at) == latest
+    }
+
+    /// Call this when the feature level has risen from `from`. A hold that has begun then lasts.
+    pub(crate) fn upgrade_hold(&mut self, from: FeatureLevel, effects: &mut Effects) {
+        if from.has(Feature::LastingHolds) || !self.has(Feature::LastingHolds) {
+            return;
+        }
+
+        let was_held_last = self.held_last();
+        for member in self.members.values_mut().filter(|member| was_held_last(member)) {
+            member.hot.is_held = true;
+            effects.store_hot(member.profile.number);
+        }
+    }
+}

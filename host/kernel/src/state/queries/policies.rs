@@ -1,0 +1,20 @@
+//! The active policy of a slot.
+
+use crate::model::policies::{Layout, PolicyRow, Slot};
+use crate::{Digest, State};
+
+impl State {
+    /// The policy that decides the round after the last settled one.
+    pub fn active(&self, slot: Slot) -> Option<(Digest, &PolicyRow)> {
+        let digest = self.slot(slot).row.active?;
+        self.policies.get(&digest).map(|row| (digest, row))
+    }
+
+    /// `None` if the slot is neutral.
+    pub(crate) fn present_layout(&self, slot: Slot) -> Option<Layout> {
+        match &self.slot(slot).row.present {
+            Some(present) => Some(present.layout.clone()),
+            None => self.active(slot).map(|(_, row)| row.schema().into()),
+        }
+    }
+}
