@@ -12,13 +12,12 @@
 //! Whatever followed the backup is lost, unless a [`recovery`] applies it again. The [`report`] tells an admin which is which.
 
 use crate::base::limits::ANCESTORS;
-use crate::model::members::{Absence, QueueState};
 use crate::model::records::{IncarnationEnd, Validators};
 use crate::model::restore::{Difference, RestoreHistory, RestoreReport, Subject};
-use crate::model::rounds::{Presence, SeatRow};
+use crate::model::rounds::SeatRow;
 use crate::{
-    ChangeLogEntry, ChangeSubject, Digest, Effects, Feature, FeatureLevel, LogIndex, Rejection, Reply, Restore,
-    RoundId, RowWrite, Seat, State,
+    ChangeLogEntry, ChangeSubject, Effects, Feature, FeatureLevel, LogIndex, Rejection, Reply, Restore, RoundId,
+    RowWrite, Seat, State,
 };
 
 pub mod backup;
@@ -37,27 +36,6 @@ pub mod report;
 mod seals;
 
 impl State {
-    /// Removes all members from the queue without a strike. Standing, points, age and memory stay.
-    fn detach_members(&mut self, effects: &mut Effects) {
-        let settled = self.meta.settled;
-        for member in self.members.values_mut() {
-            let hot = &mut member.hot;
-            hot.queue_state = match hot.queue_state {
-                QueueState::Out | QueueState::OutOutdated => continue,
-                QueueState::Entering | QueueState::Queued | QueueState::Leaving => QueueState::Out,
-                QueueState::Outdated => QueueState::OutOutdated,
-            };
-            hot.left_at = settled;
-            hot.absence = Absence::RemovedBySupers;
-            (hot.presence, hot.trusted_up, hot.rtt_us) = (Presence::Unknown, false, 0);
-            effects.store_hot(member.profile.number);
-        }
-
-        self.queue = [].into();
-        self.meta.joins = 0;
-        self.meta.group_joins.clear();
-    }
-
     pub(crate) fn restore(&mut self, restore: &Restore, effects: &mut Effects) -> Result<Reply, Rejection> {
         let from = self.meta.cluster.to_string();
         if restore.genesis == self.meta.cluster.genesis {
@@ -188,15 +166,6 @@ impl State {
             effects.writes.push(RowWrite::Policy(*digest, Some(Box::new(row.clone()))));
         }
     }
-
-    /// Uploads in progress belong to the original cluster.
-    fn drop_uploads_in_progress(&mut self, effects: &mut Effects) {
-        let uploads: Vec<Digest> = self.uploads.keys().copied().collect();
-        self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
-        for component in uploads {
-            self.remove_upload(component, effects);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -205,7 +174,9 @@ mod tests {
     use crate::model::members::{Hello, HelloRejection};
     use crate::model::records::{EarlierSets, Validator};
     use crate::transcripts::world::{SimulatedRound, World, node};
-    use crate::{ClusterId, Command, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super};
+    use crate::{
+        ClusterId, Command, Digest, Genesis, Leave, Operation, RaiseLevel, SettingChange, Settings, Standing, Super,
+    };
 
     fn restore_at(founder: &str, genesis: u8, level: FeatureLevel) -> Command {
         let founder = Super { node: node(founder), name: founder.to_lowercase(), address: "b:1".into() };

@@ -14,6 +14,7 @@ pub mod owner;
 pub mod places;
 pub mod queue;
 pub mod reception;
+pub mod recovery;
 pub mod reliability;
 pub mod remove;
 mod service;

@@ -5,5 +5,6 @@ pub mod compensate;
 pub mod ledger;
 pub mod payout;
 pub mod receipts;
+pub mod recovery;
 pub mod statement;
 mod wallets;

@@ -36,12 +36,14 @@ use crate::{
 pub mod change;
 pub mod columns;
 pub mod decisions;
+pub mod deductions;
 mod failure;
 mod fault_count;
 mod fuel;
 mod joint;
 pub mod limits;
 pub mod memory;
+pub mod pay_flow;
 mod rollback;
 pub mod stage;
 mod switch;

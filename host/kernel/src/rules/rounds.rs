@@ -7,11 +7,9 @@
 pub mod accept;
 mod answers;
 pub mod calls;
-pub mod deductions;
 pub mod exceptions;
 mod observations;
 mod pay;
-pub mod pay_flow;
 mod record;
 pub mod settle;
 pub mod shortening;

@@ -322,7 +322,7 @@ features! {
     Quantities = 9,
     /// A rollback cancels a scheduled activation, and then keeps the active policy.
     OneStepRollback = 9,
-    /// The state knows how long the [`pay`](crate::rules::rounds::pay_flow) has paused.
+    /// The state knows how long the [`pay`](crate::rules::policies::pay_flow) has paused.
     PayFlow = 9,
     /// A policy can import WASI, whose functions all fail.
     WasiImports = 9,

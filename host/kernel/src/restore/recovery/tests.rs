@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use super::*;
 use crate::base::envelope::{
     CLAIM_TYPE, KEY_REPLACEMENT_TYPE, MAINTENANCE_TYPE, OBJECTION_TYPE, OWNER_TYPE, PAYOUT_ADDRESS_TYPE,
@@ -8,13 +10,13 @@ use crate::model::access::signed::tests::id;
 use crate::model::approvals::Approvers;
 use crate::model::checks::Endpoint;
 use crate::model::members::{AdmissionError, KeyError, Terms, WindowEnd, WindowRequest};
-use crate::model::points::PayoutError;
+use crate::model::points::{Payout, PayoutAddress, PayoutError};
 use crate::model::records::Validator;
 use crate::restore::plan::SurvivingFiles;
 use crate::rules::points::payout::tests::{close, with_address};
 use crate::transcripts::world::{SimulatedRound, World, node};
 use crate::{
-    Command, Digest, FeatureLevel, Genesis, Operation, Restore, SettingChange, Standing, StartTerm, Super, Term,
+    Command, Digest, FeatureLevel, Genesis, Operation, Points, Restore, SettingChange, Standing, StartTerm, Super, Term,
 };
 
 const OWNER: u8 = 50;

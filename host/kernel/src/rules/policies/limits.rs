@@ -2,7 +2,7 @@
 
 use crate::model::policies::memory::{deflate_delta, xor};
 use crate::model::policies::{Fault, FaultKind, Slot, Tariff};
-use crate::{BasisPoints, Feature, Settings, State};
+use crate::{Answer, BasisPoints, Effects, Feature, RowWrite, Settings, Settle, State};
 
 /// Fails if the sum of a reward policy's positive points exceeds the limit of a round. The points are not clamped,
 /// because there is no fair way to cut them.
@@ -127,6 +127,50 @@ impl State {
         }
         Some(name)
     }
+
+    /// Stores the resources that the policies needed. Skips a policy that returned no answer, and a reward policy that
+    /// asked for no points.
+    pub(crate) fn store_policy_usage(&mut self, settle: &Settle) {
+        if !self.has(Feature::PolicyUsage) {
+            return;
+        }
+
+        let mut usage = self.meta.policy_usage.unwrap_or_default();
+        if let Answer::Columns(columns) = &settle.reward.answer
+            && let points @ 1.. = sum_positive(&columns.points)
+        {
+            usage.members = columns.points.len() as u32;
+            usage.points = u64::try_from(points).unwrap_or(u64::MAX);
+            usage.reward_fuel = settle.reward.fuel;
+            usage.paying_policy = settle.reward.policy.filter(|_| self.has(Feature::PayingPolicy));
+        }
+        if let Answer::Columns(_) = &settle.ban.answer {
+            usage.ban_fuel = settle.ban.fuel;
+        }
+        self.meta.policy_usage = Some(usage);
+    }
+
+    pub(crate) fn note_most_members(&mut self, members: usize) {
+        if self.has(Feature::SteadyShares) {
+            self.meta.policy_usage.get_or_insert_default().most_members = Some(members as u32);
+        }
+    }
+
+    /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
+    pub(crate) fn note_raised_limits(&mut self, effects: &mut Effects) {
+        if !self.has(Feature::LoweredLimits) {
+            return;
+        }
+
+        for slot in Slot::OF_ROUNDS {
+            let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.meta.settings);
+            let row = &mut self.slot_mut(slot).row;
+            if row.raised_limits != raised {
+                row.raised_limits = raised;
+                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
+            }
+        }
+    }
 }
 
 /// Whether penalty and fees are within their limits.
@@ -136,4 +180,9 @@ pub(crate) const fn tariff_fits(tariff: &Tariff, settings: &Settings) -> bool {
         && tariff.overclaim_min as u64 <= max
         && tariff.record_fee as u64 <= max
         && tariff.record_fee_kib as u64 <= max
+}
+
+/// Most members that a policy may suspend or ban within `moves_rounds`.
+pub(crate) fn moves_limit(queue_len: usize, settings: &Settings) -> u64 {
+    BasisPoints(settings.moves_bp as u32).of(queue_len as u64).max(settings.moves_min)
 }

@@ -4,3 +4,4 @@ pub mod handover;
 mod legacy;
 pub mod memories;
 pub(super) mod move_memory;
+pub mod recovery;

@@ -43,6 +43,15 @@ impl State {
         }
         Some(bytes)
     }
+
+    /// Uploads in progress belong to the original cluster.
+    pub(crate) fn drop_uploads_in_progress(&mut self, effects: &mut Effects) {
+        let uploads: Vec<Digest> = self.uploads.keys().copied().collect();
+        self.meta.unused_components.retain(|(component, _)| !uploads.contains(component));
+        for component in uploads {
+            self.remove_upload(component, effects);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -29,11 +29,9 @@ use crate::model::checks::CheckMode;
 use crate::model::members::Member;
 use crate::model::policies::{PolicyRow, Slot, SlotState};
 use crate::model::rounds::Report;
-use crate::rules::policies::limits::sum_positive;
 use crate::rules::standing::hold::ExclusionWindow;
 use crate::{
-    Answer, ClusterEvent, Digest, Effects, Feature, Meta, Mode, NodeId, Rejection, Reply, RoundId, RoundRecord, Settle,
-    State,
+    ClusterEvent, Digest, Effects, Feature, Meta, Mode, NodeId, Rejection, Reply, RoundId, RoundRecord, Settle, State,
 };
 
 impl State {
@@ -258,28 +256,6 @@ impl State {
             }
         }
         self.drop_stale_policies(settle.round, effects);
-    }
-
-    /// Stores the resources that the policies needed. Skips a policy that returned no answer, and a reward policy that
-    /// asked for no points.
-    fn store_policy_usage(&mut self, settle: &Settle) {
-        if !self.has(Feature::PolicyUsage) {
-            return;
-        }
-
-        let mut usage = self.meta.policy_usage.unwrap_or_default();
-        if let Answer::Columns(columns) = &settle.reward.answer
-            && let points @ 1.. = sum_positive(&columns.points)
-        {
-            usage.members = columns.points.len() as u32;
-            usage.points = u64::try_from(points).unwrap_or(u64::MAX);
-            usage.reward_fuel = settle.reward.fuel;
-            usage.paying_policy = settle.reward.policy.filter(|_| self.has(Feature::PayingPolicy));
-        }
-        if let Answer::Columns(_) = &settle.ban.answer {
-            usage.ban_fuel = settle.ban.fuel;
-        }
-        self.meta.policy_usage = Some(usage);
     }
 
     /// Activates the policies and settings that are due from the round `next`.

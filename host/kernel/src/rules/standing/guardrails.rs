@@ -12,33 +12,9 @@
 use std::borrow::Cow;
 
 use crate::model::policies::memory::inflate_delta;
-use crate::model::policies::{Description, Fault, FaultKind, Slot, interface};
-use crate::rules::policies::limits::{check_delta, check_points, raised_limits};
-use crate::{BanColumns, BasisPoints, Effects, Feature, Mode, RewardColumns, RoundId, RowWrite, Settings, State};
-
-impl State {
-    pub(crate) fn note_most_members(&mut self, members: usize) {
-        if self.has(Feature::SteadyShares) {
-            self.meta.policy_usage.get_or_insert_default().most_members = Some(members as u32);
-        }
-    }
-
-    /// Stores for each active policy the highest limits that have applied to it. Called when settings change.
-    pub(crate) fn note_raised_limits(&mut self, effects: &mut Effects) {
-        if !self.has(Feature::LoweredLimits) {
-            return;
-        }
-
-        for slot in Slot::OF_ROUNDS {
-            let raised = raised_limits(self.slot(slot).row.raised_limits.as_deref(), &self.meta.settings);
-            let row = &mut self.slot_mut(slot).row;
-            if row.raised_limits != raised {
-                row.raised_limits = raised;
-                effects.writes.push(RowWrite::Slot(slot, Box::new(row.clone())));
-            }
-        }
-    }
-}
+use crate::model::policies::{Description, Fault, FaultKind, interface};
+use crate::rules::policies::limits::{check_delta, check_points, moves_limit};
+use crate::{BanColumns, BasisPoints, Mode, RewardColumns, RoundId, Settings};
 
 /// Checks a ban policy's columns in a settlement. Returns the change of memory, one row per member.
 pub(crate) fn check_ban<'a>(
@@ -121,11 +97,6 @@ pub(crate) enum Ruling {
     Held,
 }
 
-/// Most members that a policy may suspend or ban within `moves_rounds`.
-pub(crate) fn moves_limit(queue_len: usize, settings: &Settings) -> u64 {
-    BasisPoints(settings.moves_bp as u32).of(queue_len as u64).max(settings.moves_min)
-}
-
 /// Applies the guardrails to all exclusions that a policy requests in a round. `counted`: number of earlier
 /// exclusions that use the limit over time; `usize::MAX` during a hold.
 pub(crate) fn limit_exclusions(
@@ -162,10 +133,10 @@ pub(crate) fn limit_exclusions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::policies::Tariff;
+    use crate::model::policies::{Slot, Tariff};
     use crate::rules::policies::limits::{plain_delta, tariff_fits};
     use crate::transcripts::world::{SimulatedRound, World, node, policy};
-    use crate::{Answer, Command, FeatureLevel};
+    use crate::{Answer, Command, Effects, FeatureLevel, RowWrite};
 
     /// Whether a round may pay these points to one member.
     fn may_pay(world: &World, points: i64) -> bool {

@@ -3,7 +3,7 @@ use crate::model::policies::Tariff;
 use crate::model::policies::memory::encode_delta;
 use crate::model::rounds::{Indexed, Presence, cause};
 use crate::transcripts::world::{SimulatedRound, World, node};
-use crate::{BanColumns, Command, Operation, RewardColumns, RowWrite, Seat, Settings, Standing};
+use crate::{Answer, BanColumns, Command, Operation, RewardColumns, RowWrite, Seat, Settings, Standing};
 
 fn cluster() -> World {
     let mut world = World::create(Settings::default(), &["flat", "strikes"]);

@@ -1,7 +1,7 @@
 use super::*;
 use crate::base::random::Random;
 use crate::rules::points::compensate::content_key;
-use crate::rules::rounds::deductions::tests::{cluster, settle};
+use crate::rules::policies::deductions::tests::{cluster, settle};
 use crate::transcripts::world::World;
 use crate::{Compensation, FeatureLevel, Operation};
 

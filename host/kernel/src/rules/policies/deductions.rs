@@ -2,10 +2,10 @@
 //!
 //! Unlike bans, deductions are never held: the contract promises a policy that negative points are subtracted.
 
+use super::limits::moves_limit;
 use crate::base::limits::DEDUCTING_POLICIES;
 use crate::model::policies::Slot;
 use crate::model::rounds::LargeDeductions;
-use crate::rules::standing::guardrails;
 use crate::{ChangeSubject, Decision, Effects, Feature, Points, RoundRecord, RowWrite, State};
 
 impl State {
@@ -14,7 +14,7 @@ impl State {
         self.slot(Slot::Reward).row.large_deductions.as_deref().unwrap_or_default()
     }
 
-    pub(super) fn note_deductions(&mut self, record: &RoundRecord, effects: &mut Effects) {
+    pub(crate) fn note_deductions(&mut self, record: &RoundRecord, effects: &mut Effects) {
         let Some(policy) = self.slot(Slot::Reward).row.active.filter(|_| self.has(Feature::GuardedPolicies)) else {
             return;
         };
@@ -25,7 +25,7 @@ impl State {
             members += 1;
             taken = taken.minus(Points(*points));
         }
-        if taken <= record.issued || members <= guardrails::moves_limit(record.points.len(), &self.meta.settings) {
+        if taken <= record.issued || members <= moves_limit(record.points.len(), &self.meta.settings) {
             return;
         }
 

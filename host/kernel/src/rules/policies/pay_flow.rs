@@ -28,7 +28,7 @@ impl State {
         flow.is_some_and(|flow| !flow.is_expected && flow.pause >= STOP_ROUNDS)
     }
 
-    pub(super) fn note_pay(&mut self, record: &RoundRecord) {
+    pub(crate) fn note_pay(&mut self, record: &RoundRecord) {
         if !self.has(Feature::PayFlow) {
             return;
         }
